@@ -1,7 +1,7 @@
 /**
  * Diagnoses a service's sidecars from their state on the servers: whether each runs, and has its configuration.
  */
-import type { CheckServiceNode, ProxiesReply, ProxyStatus } from '#codec'
+import { type CheckServiceNode, describeOmission, type ProxiesReply, type ProxyStatus } from '#codec'
 import { type FetchResult, fetchedValueOr, type ServiceFacts } from './facts.ts'
 import {
   brokenHop,
@@ -201,9 +201,16 @@ function nackHops(
   { ID, Node, Refusals }: ProxyStatus,
   concerns: (resource: string) => boolean,
 ): readonly HopDiagnosis[] {
-  return (Refusals ?? []).map(({ Kind, Names, Reason }) => {
+  return (Refusals ?? []).map((nack) => {
+    const omission = describeOmission(nack)
+    // Without resource names, it is unknown whether the call is affected.
+    if (omission !== undefined)
+      return warningHop('sidecar', `Envoy "${ID}" on node ${Node} ${omission}`, {
+        Hint: 'fix the setting mentioned in the error',
+      })
+    const { Kind, Names, Reason } = nack
     const names = Names ?? []
-    const what = [Kind, names.map((each) => `"${each}"`).join(', ')].join(' ').trim()
+    const what = `${Kind} ${names.map((each) => `"${each}"`).join(', ')}`
     const text = `Envoy "${ID}" on node ${Node} rejected its ${what} (NACK): ${Reason}`
     const Hint = 'Envoy keeps running without this update; fix the setting mentioned in the error'
     if (!names.some(concerns)) return warningHop('sidecar', `${text} (this call is not affected)`, { Hint })

@@ -2,7 +2,7 @@
  * Lists the Envoy and built-in proxies that are connected to this server, and whether each has its configuration.
  */
 import { type Clock, formatHostPort, isHanseBuild, type Metrics } from '#base'
-import type { DeregisteredProxy, ProxyDisconnection, ProxyUpstream } from '#codec'
+import { type DeregisteredProxy, describeOmission, type ProxyDisconnection, type ProxyUpstream } from '#codec'
 import {
   type ConnectedProxy,
   type ConnectedProxyState,
@@ -150,7 +150,8 @@ function ofEnvoy(
       if (envoy.unsupportedReason !== '') return { state: 'unsupported', sinceMs, reason: envoy.unsupportedReason }
       const [nack] = refusals
       if (!nack) return stateOf(progress, index, outdatedSinceMs, 'Envoy has not acknowledged the last update')
-      const reason = `Envoy rejected its ${nack.Kind}: ${nack.Reason.trim()}`.slice(0, MAX_REASON_CHARACTERS)
+      const problem = describeOmission(nack) ?? `rejected its ${nack.Kind}: ${nack.Reason.trim()}`
+      const reason = `Envoy ${problem}`.slice(0, MAX_REASON_CHARACTERS)
       return { state: 'rejecting', sinceMs: envoy.refusingSinceMs ?? sinceMs, reason }
     },
     certificateEnds: () => certificateEndOf(envoy.trusted),

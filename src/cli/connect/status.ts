@@ -3,7 +3,15 @@
  */
 import { escapeLine, joinLines, SECOND_MS, sleep, splitQualifiedName, systemClock } from '#base'
 import { CONNECTED_PROXIES_RESOURCE } from '#client'
-import { AcknowledgementsReply, encodeGoJson, list, ProxiesReply, type ProxyStatus, struct } from '#codec'
+import {
+  AcknowledgementsReply,
+  describeOmission,
+  encodeGoJson,
+  list,
+  ProxiesReply,
+  type ProxyStatus,
+  struct,
+} from '#codec'
 import type { ClusterConnection, WaitCheck } from '#k8s-commands'
 import { withAgentApi } from '../agent-api.ts'
 import { API_FLAGS } from '../api-flags.ts'
@@ -68,10 +76,10 @@ function rowOf(proxy: ProxyStatus): readonly string[] {
 
 function explanationsOf(proxy: ProxyStatus): readonly string[] {
   const { ID, Node, Refusals, State, Reason } = proxy
-  const nacks = (Refusals ?? []).map(
-    (each) =>
-      `Envoy "${ID}" on node ${Node} rejected its ${[each.Kind, (each.Names ?? []).join(', ')].join(' ').trim()}: ${each.Reason}`,
-  )
+  const nacks = (Refusals ?? []).map((each) => {
+    const problem = describeOmission(each) ?? `rejected its ${each.Kind} ${each.Names?.join(', ')}: ${each.Reason}`
+    return `Envoy "${ID}" on node ${Node} ${problem}`
+  })
   return State === 'rejecting' || Reason === '' ? nacks : [describeProxyState(proxy), ...nacks]
 }
 

@@ -15,6 +15,13 @@ export const ProxyNack = struct('ProxyRefusal', {
 })
 export type ProxyNack = ReturnType<typeof ProxyNack.of>
 
+/**
+ * Describes a record without resource names, which is how a server reports a setting that it could not apply. Envoy
+ * never saw that setting. Returns undefined for a record with names.
+ */
+export const describeOmission = ({ Names, Reason }: ProxyNack): string | undefined =>
+  Names?.length ? undefined : `lacks part of its configuration: ${Reason.trim()}`
+
 /** Endpoint counts for one cluster, as sent to a proxy. */
 export const ProxyClusterStatus = struct('ProxyCluster', { Name: string, Endpoints: int, Healthy: int })
 export type ProxyClusterStatus = ReturnType<typeof ProxyClusterStatus.of>

@@ -7,7 +7,7 @@
  */
 import { resolveNaming } from '#base'
 import { FEDERATION_STATUS_RESOURCE } from '#client'
-import type { ProxyStatus } from '#codec'
+import { describeOmission, type ProxyStatus } from '#codec'
 import {
   annotationWarnings,
   type ControllerSettings,
@@ -247,9 +247,8 @@ function envoyFindings(
   const what = nameOf(pod)
   const refused = own
     .flatMap(({ Refusals }) => Refusals ?? [])
-    .map(
-      ({ Kind, Reason }): Finding => ({ level: 'problem', what, text: `Envoy rejected its ${Kind} (NACK): ${Reason}` }),
-    )
+    .map((nack) => describeOmission(nack) ?? `rejected its ${nack.Kind} (NACK): ${nack.Reason}`)
+    .map((problem): Finding => ({ level: 'problem', what, text: `Envoy ${problem}` }))
   if (refused.length > 0) return refused
   if (own.length === 0 && !mayBeAbsent) {
     const text =
