@@ -16,6 +16,8 @@ export interface RpcEndpointsOptions {
   readonly primaryDatacenter: string
   /** Whether WAN federation is enabled; true by default. */
   readonly isFederated?: boolean
+  /** Whether the servers federate through mesh gateways. An unset mesh gateway mode then means `local`. */
+  readonly federatesThroughGateways?: boolean
   /** IPv4 by default. */
   readonly virtualIpFamilies?: VirtualIpFamilies
   /**

@@ -79,6 +79,7 @@ export class RpcEndpoints implements Endpoints {
   /** Maximum size of a KV value, in bytes. */
   readonly maxValueBytes: number
   readonly rejectsCaRoots: boolean
+  readonly federatesThroughGateways: boolean
   readonly bootstrapDefaults: RpcEndpointsOptions['bootstrapDefaults']
   readonly #options: RpcEndpointsOptions
   readonly acl: AclSettingsAndTokens
@@ -115,6 +116,7 @@ export class RpcEndpoints implements Endpoints {
     this.datacenter = options.datacenter
     this.maxValueBytes = options.maxValueBytes ?? DEFAULT_MAX_KV_VALUE_BYTES
     this.rejectsCaRoots = options.rejectsCaRoots ?? false
+    this.federatesThroughGateways = options.federatesThroughGateways ?? false
     this.bootstrapDefaults = options.bootstrapDefaults
     this.#options = options
     this.audit = options.audit
@@ -168,6 +170,7 @@ export class RpcEndpoints implements Endpoints {
         return options.primaryDatacenter
       },
       isFederated: () => options.isFederated ?? true,
+      federatesThroughGateways: this.federatesThroughGateways,
       knowsOtherDatacenters: () => router.datacenters().some((name) => name !== datacenter),
       virtualIpFamilies: options.virtualIpFamilies,
       bootstrapDefaults: options.bootstrapDefaults,

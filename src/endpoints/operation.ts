@@ -102,6 +102,7 @@ export interface ReadContext {
   readonly primaryDatacenter: string
   /** Whether the federation tasks run. Until they do, the datacenter publishes no federation state. */
   isFederated(): boolean
+  readonly federatesThroughGateways?: boolean
   /** Whether the WAN pool has servers of another datacenter. A change wakes no blocking query. */
   knowsOtherDatacenters(): boolean
   readonly virtualIpFamilies?: VirtualIpFamilies | undefined

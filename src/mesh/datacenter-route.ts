@@ -3,7 +3,7 @@
  * mesh gateways, servers and diagnostics all use it. Pure.
  */
 
-import type { CheckServiceNode, DiscoveryTarget, NodeService, ServiceAddress } from '#codec'
+import type { CheckServiceNode, CompiledDiscoveryChain, DiscoveryTarget, NodeService, ServiceAddress } from '#codec'
 import { isHealthyGateway, type TunnelTopology } from './tunnel-topology.ts'
 import { tunnelRoleOf } from './tunnels.ts'
 
@@ -80,6 +80,20 @@ export function gatewaysToDial(
 /** Returns the route to a discovery chain target from a proxy in the datacenter `from`. */
 export const routeToTarget = ({ Datacenter, Peer, MeshGateway }: DiscoveryTarget, from: string): DatacenterRoute =>
   Datacenter === from || Peer !== '' ? DIRECT : datacenterRoute(from, Datacenter, MeshGateway.Mode)
+
+/**
+ * Gives the mode `local` to a chain's targets in other datacenters that have none, as a federation through mesh gateways
+ * needs. Unlike an override, it renames no cluster, so a change between this default and an explicit `local` is no change
+ * for Envoy. Mesh gateways cannot route the SNI of an external service.
+ */
+export function withLocalGatewayDefault(chain: CompiledDiscoveryChain, from: string): CompiledDiscoveryChain {
+  const changed = Object.entries(chain.Targets ?? {}).flatMap(([id, target]) =>
+    target?.MeshGateway.Mode === '' && target.Peer === '' && target.Datacenter !== from && !target.External
+      ? [[id, { ...target, MeshGateway: { ...target.MeshGateway, Mode: 'local' } }] as const]
+      : [],
+  )
+  return changed.length === 0 ? chain : { ...chain, Targets: { ...chain.Targets, ...Object.fromEntries(changed) } }
+}
 
 /**
  * How a server starts a connection to another datacenter's server. `alpn` is TLS from the first byte, the only form that

@@ -47,6 +47,7 @@ export {
   routeWithTunnels,
   type ServerConnectionForm,
   serverConnectionForm,
+  withLocalGatewayDefault,
 } from './datacenter-route.ts'
 export * from './destinations.ts'
 export {

@@ -5,7 +5,9 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { ManualClock } from '#base'
-import { ACLPolicy, ACLToken, Node } from '#codec'
+import { ACLPolicy, ACLToken, DiscoveryChainRequest, Node } from '#codec'
+import { discoveryChain } from '#endpoints'
+import { decodeEntryValue } from '#mesh'
 import { StoredRoots } from '#state'
 import { eventually } from '../../test/support/eventually.ts'
 import { type Datacenter, federation } from '../endpoints/testing/datacenters-fixture.ts'
@@ -183,7 +185,48 @@ test('the config of a sidecar with a local token lists the remote upstreams that
     return proxyConfig.Kind === 'connect-proxy' ? proxyConfig.Unsupported : undefined
   }
   assert.deepEqual(await unsupported(LOCAL), [
-    'upstream "db" in "dc2" without a mesh gateway: this token is local to "dc1": "dc2" does not know it and treats the request as anonymous',
+    'upstream "db" in "dc2" without a mesh gateway (set meshGateway.mode to "local" to use one): this token is local to "dc1": "dc2" does not know it and treats the request as anonymous',
   ])
   assert.deepEqual(await unsupported(OWNER), [])
+})
+
+test('an unset mesh gateway mode means local only in a federation through gateways, and only between datacenters', async (context) => {
+  const open = async (federatesThroughGateways: boolean) => {
+    const datacenters = await federation(['dc1', 'dc2'], { federatesThroughGateways })
+    const dc1 = datacenters.of('dc1')
+    const Failover = { '*': { Targets: [{ Datacenter: 'dc2' }, { Peer: 'east' }] } }
+    await dc1.state.write((tx) =>
+      tx.putConfigEntry(decodeEntryValue({ Kind: 'service-resolver', Name: 'api', Failover })),
+    )
+    await registerSidecar(dc1, 'payroll', { upstreams: ['db.dc2', 'api'] })
+    context.after(() => datacenters.close())
+    return async (Mode: string) => {
+      await dc1.state.write((tx) =>
+        tx.putConfigEntry(decodeEntryValue({ Kind: 'proxy-defaults', Name: 'global', MeshGateway: { Mode } })),
+      )
+      const { proxies } = proxyWatcherFor(dc1)
+      const { proxyConfig } = await proxies.get(PROXY_NAME, watchOptions('')).finally(() => proxies.close())
+      assert.ok(proxyConfig.Kind === 'connect-proxy')
+      const targets = proxyConfig.Clusters.flatMap(({ Targets }) => Targets)
+      const { Chain } = await dc1.endpoints.call(discoveryChain.get, DiscoveryChainRequest.of({ Name: 'api' }))
+      return {
+        names: targets.map(({ Name }) => Name),
+        routes: targets.map(({ Datacenter, Gateway }) => `${Datacenter || 'peer'} ${Gateway}`).sort(),
+        chain: Object.values(Chain?.Targets ?? {})
+          .map((target) => `${target?.Datacenter || 'peer'} ${target?.MeshGateway.Mode || 'unset'}`)
+          .sort(),
+      }
+    }
+  }
+  const routes = (mode: string) => ['dc1 none', `dc2 ${mode}`, `dc2 ${mode}`, 'peer remote']
+  const throughGateways = await open(true)
+  const unset = await throughGateways('')
+  assert.deepEqual(unset.routes, routes('local'))
+  assert.deepEqual(unset.chain, ['dc1 unset', 'dc2 local', 'peer unset'])
+  assert.deepEqual(unset.names, (await throughGateways('local')).names)
+  for (const mode of ['none', 'remote']) assert.deepEqual((await throughGateways(mode)).routes, routes(mode))
+
+  const direct = await (await open(false))('')
+  assert.deepEqual(direct.routes, routes('none'))
+  assert.deepEqual(direct.chain, ['dc1 unset', 'dc2 unset', 'peer unset'])
 })

@@ -37,6 +37,7 @@ import {
   toDiscoveryChainQuery,
   type UpstreamQuery,
   type UpstreamWithClusters,
+  withLocalGatewayDefault,
   withMatchedTargetPorts,
   withPeerTargetNames,
   withTrafficDistribution,
@@ -134,12 +135,15 @@ export class UpstreamWatch {
     const { datacenter } = this.#factory.here
     this.#chains.keepOnly(queries.map((query) => chainKey(query) + cluster))
     this.#upstreams.keepOnly(queries.map(({ listener }) => listener.Name))
+    const { federatesThroughGateways } = this.#factory.dependencies.endpoints
+    const routed = (chain: CompiledDiscoveryChain) =>
+      federatesThroughGateways ? withLocalGatewayDefault(chain, datacenter) : chain
     const chains = queries.map((query) => {
       const key = chainKey(query) + cluster
       const { part } = this.#chains.of(key, () => this.#factory.chain(key))
       return part.get(
-        (tx) => chainOf(tx, query, datacenter, cluster),
-        (tx) => placeholderChain(configEntrySourceForReads(tx), query),
+        (tx) => routed(chainOf(tx, query, datacenter, cluster)),
+        (tx) => routed(placeholderChain(configEntrySourceForReads(tx), query)),
       )
     })
     const targets = queries.map((query, index) => watchedTargets(query, chains[index]!, datacenter))
@@ -209,7 +213,8 @@ export class UpstreamWatch {
       !this.#factory.canQueryRemotely && [...direct.values()].some((each) => each.Datacenter !== datacenter)
     this.#tokenWarnings = [...direct.values()].flatMap(({ Service, Datacenter }) => {
       const note = this.#factory.localTokenNote(Datacenter)
-      return note === undefined ? [] : [`upstream "${Service}" in "${Datacenter}" without a mesh gateway: ${note}`]
+      const upstream = `upstream "${Service}" in "${Datacenter}" without a mesh gateway`
+      return note === undefined ? [] : [`${upstream} (set meshGateway.mode to "local" to use one): ${note}`]
     })
     const asked = [...direct].map(async ([name, target]) => {
       const found =

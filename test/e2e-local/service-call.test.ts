@@ -51,9 +51,7 @@ before(async () => {
   dc3.startGateway(await bed.address())
   await readEachOther([dc1, dc2, dc3])
 
-  await dc1.client.expect('PUT', '/v1/config', {
-    body: { Kind: 'proxy-defaults', Name: 'global', MeshGateway: { Mode: 'local' } },
-  })
+  // No entry sets a mesh gateway mode: calls take the gateways because the servers do.
   await serve(dc2, 'api')
   await serve(dc3, 'api')
   upstream = await startCaller(dc1, 'web', dc2)

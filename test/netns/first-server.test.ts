@@ -143,7 +143,6 @@ test('a call reaches the other datacenter through the gateways', async () => {
   const [token = ''] = mesh.commands('tokens')
   await dc3.run(token.replace('token create', 'token create -local'))
   await dc3.start(mesh.commands('sidecars')[0] ?? '')
-  await page.run('gateways', s1)
   await s1.write('web-dc3.json', page.text('web-dc3.json'))
   await page.until('call', s1)
   await page.run('undo', s1)

@@ -103,7 +103,6 @@ test('a service calls a service in the other datacenter until an intention denie
   const answer = `require('http').createServer((_, response) => response.end('this is api')).listen(9090)`
   const api = await dc2.start(`${process.execPath} -e "${answer}"`)
   const across = new Page('docs/guides/call-another-datacenter.md')
-  await across.run('gateways', dc1)
   await dc2.write('api.json', new Page('docs/guides/mesh-on-machines.md').text('api.json'))
   await dc1.write('web.json', across.text('web-dc3.json').replace('dc3', 'dc2'))
   await dc2.run('hanse services register api.json')

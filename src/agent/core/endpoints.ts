@@ -63,6 +63,7 @@ export function createServerRpcEndpoints(
     get isFederated() {
       return federation.isActive
     },
+    federatesThroughGateways: config.connect.enableMeshGatewayWanFederation,
     virtualIpFamilies: config.virtualIpFamilies,
     rejectsCaRoots: !config.connect.enabled,
     bootstrapDefaults: config.collectsTraffic ? undefined : { [TRAFFIC_REPORTS_CONFIG_KEY]: false },

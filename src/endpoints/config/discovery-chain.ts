@@ -3,7 +3,7 @@
  * config entries, evaluated for the requested datacenter.
  */
 import { DiscoveryChainRequest, DiscoveryChainResponse } from '#codec'
-import { compileServiceChain } from '#mesh'
+import { compileServiceChain, withLocalGatewayDefault } from '#mesh'
 import type { ReadTx } from '#state'
 import { endpointError } from '../errors.ts'
 import { defineReadOperation } from '../operation.ts'
@@ -30,8 +30,9 @@ export const get = defineReadOperation({
       overrideProtocol: args.OverrideProtocol,
       overrideConnectTimeoutNs: args.OverrideConnectTimeout,
     }
+    const chain = compileWithFallback(tx, args.Name, (source) => compileServiceChain(source, request))
     return DiscoveryChainResponse.of({
-      Chain: compileWithFallback(tx, args.Name, (source) => compileServiceChain(source, request)),
+      Chain: context.federatesThroughGateways ? withLocalGatewayDefault(chain, context.datacenter) : chain,
     })
   },
 })

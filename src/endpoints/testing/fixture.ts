@@ -74,6 +74,7 @@ export interface FederationOptions {
   readonly limits?: RpcEndpointsOptions['limits']
   readonly operations?: RpcEndpointsOptions['operations']
   readonly isFederated?: boolean
+  readonly federatesThroughGateways?: boolean
   readonly minSessionTtlMs?: number
   /** Returns further ports of a datacenter. */
   readonly ports?: (datacenter: string) => Partial<OperationDependencies>
@@ -178,6 +179,7 @@ export async function federation(names: readonly string[], options: FederationOp
       metrics,
       acl: { ...ACLS_DISABLED_SETTINGS, ...options.acl },
       isFederated: options.isFederated ?? true,
+      federatesThroughGateways: options.federatesThroughGateways ?? false,
       ...(options.limits && { limits: options.limits }),
       ...(options.operations && { operations: options.operations }),
       ...(options.minSessionTtlMs && { minSessionTtlMs: options.minSessionTtlMs }),

@@ -190,7 +190,12 @@ async function prepareInstalledPrimary(
   throw kubernetesError('CLUSTERS_UNFIT', { problems })
 }
 
-/** Step 3. @throws STEP_TIMEOUT */
+/**
+ * Step 3. The mode `local` is the default only on this release's servers: Consul's datacenters, and servers of 0.6.0 or
+ * after a rollback, need the entry.
+ *
+ * @throws STEP_TIMEOUT
+ */
 export async function routeThroughGateways(
   { tools }: ClusterToFederate,
   dependencies: InstallDependencies,
