@@ -41,6 +41,7 @@ export const OF_THE_HARNESS = kubeTests(
   'helm-versions',
   'upgrade-command',
   'machines',
+  'manual-replica',
   'own-pki',
   'recovery',
   'trust',

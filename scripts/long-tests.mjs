@@ -38,10 +38,10 @@ const BY_FOLDER = {
     admission autonomy catalog-sync changes client-agents-external client-agents declared-federation document
     egress external-servers from-consul gateway-api gateways growth guards guide-upgrade helm-versions join-in-use
     login machines manual-automated-canary manual-federation manual-gateways manual-intentions manual-machines
-    manual-operations manual-peering manual-pods manual-requests manual-second-cluster manual-start manual-traffic
-    mesh migration missing-objects mistakes neighbours newest-kubernetes own-pki platform-values protocols recovery
-    security shorthand-values strict-namespace traffic trust-guide trust two-secondaries unchanged upgrade-command
-    upgrade values variations workload-values`,
+    manual-operations manual-peering manual-pods manual-replica manual-requests manual-second-cluster manual-start
+    manual-traffic mesh migration missing-objects mistakes neighbours newest-kubernetes own-pki platform-values
+    protocols recovery security shorthand-values strict-namespace traffic trust-guide trust two-secondaries unchanged
+    upgrade-command upgrade values variations workload-values`,
   'test/netns': `
     address-tables all-faults cluster-set dead-peers denied-plaintext dns-redirection etcd-partition failures
     faults federation first-server full-disk ipv6 lossy-link mesh-addresses moving operating
