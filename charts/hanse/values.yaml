@@ -416,8 +416,8 @@ meshGateway:
   replicas: 2
   # Proxy implementation: Envoy or BuiltIn.
   proxy: Envoy
-  # Seconds that a stopping gateway waits for open connections, from 55 to 86400. Defaults to 55, or to 40 with BuiltIn or a preStop hook
-  # that only sleeps. (type: integer)
+  # Seconds that a replaced gateway may wait for open connections, from 55 to 86400. Defaults to 86400. With a host port or an image
+  # without bash, it defaults to less than a minute, and also delays a node's drain. (type: integer)
   drainSeconds: null
   # Accept tunnels from outbound-only datacenters, on the gateways' existing port. Requires Envoy.
   acceptTunnels: false
@@ -676,6 +676,8 @@ connectInject:
       deployment:
         # Number of pods per gateway. Defaults to 2. (type: integer)
         defaultInstances: null
+      # Seconds that a replaced pod may wait for open connections. If set, deleting a Gateway's namespace can take five minutes. (type: integer)
+      drainSeconds: null
       # Resource requests and limits of each pod.
       resources:
         requests:
@@ -981,8 +983,10 @@ ingressGateways:
         cpu: 50m
       limits:
         memory: 500Mi
-    # Termination grace period. The pod serves until 10 seconds before the period ends, and then waits for running calls.
+    # Seconds in which a pod stops unless it waits for open connections. It serves until 10 seconds before, and then ends running calls.
     terminationGracePeriodSeconds: 30
+    # Seconds that a replaced pod may wait for open connections. Defaults to 86400. (type: integer)
+    drainSeconds: null
     # Pod affinity, as a YAML string. By default, pods prefer different nodes. (type: string)
     affinity: null
     # Pod tolerations, as a YAML string. (type: string)
@@ -1036,6 +1040,8 @@ terminatingGateways:
   defaults:
     # Number of pods per gateway.
     replicas: 2
+    # Seconds that a replaced pod may wait for open connections. Defaults to 86400. (type: integer)
+    drainSeconds: null
     # Volumes with TLS certificates for external services, mounted at /consul/userconfig/<name>. Each has `type` (secret or configMap),
     # `name` and optional `items` (`key`, `path`).
     extraVolumes: []

@@ -17,6 +17,7 @@ test('each fact is written and read as 0.3.0 stores it', () => {
     [{ isHeadless: true }, { headless_service: true }],
     [{ isStandby: true }, { standby: true }],
     [{ isTerminating: true }, { pod_terminating: true }],
+    [{ waitsForConnections: true }, { gateway_waits: true }],
     [{ isMigrating: true }, { name_migration: true }],
     [{ bypassesOwnService: true }, { bypass_own_service: true }],
     [{ additionalProxyIds: ['a'] }, { additional_proxy_ids: ['a'] }],

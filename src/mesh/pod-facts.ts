@@ -1,5 +1,5 @@
 /**
- * The facts about a pod that the Kubernetes controller stores in a sidecar's `Proxy.Config`, as typed values. Pure.
+ * The facts about a pod that the Kubernetes controller stores in a proxy's `Proxy.Config`, as typed values. Pure.
  *
  * Any service can write its own registration, so a value of the wrong type counts as unset.
  */
@@ -30,6 +30,8 @@ export interface PodFacts {
   /** Whether the pod is prepared for a Service that does not select it, and so is no endpoint. */
   readonly isStandby: boolean
   readonly isTerminating: boolean
+  /** Whether a gateway may wait for its connections when it terminates. */
+  readonly waitsForConnections: boolean
   /** True during a name migration. The sidecar's open connections then outlive the names under which they opened. */
   readonly isMigrating: boolean
   /**
@@ -62,6 +64,7 @@ const KEYS: Readonly<Record<keyof PodFacts, string>> = {
   isHeadless: 'headless_service',
   isStandby: 'standby',
   isTerminating: 'pod_terminating',
+  waitsForConnections: 'gateway_waits',
   isMigrating: 'name_migration',
   bypassesOwnService: 'bypass_own_service',
   additionalProxyIds: 'additional_proxy_ids',
@@ -94,6 +97,7 @@ function parse(config: Config): PodFacts {
     isHeadless: config[KEYS.isHeadless] === true,
     isStandby: config[KEYS.isStandby] === true,
     isTerminating: config[KEYS.isTerminating] === true,
+    waitsForConnections: config[KEYS.waitsForConnections] === true,
     isMigrating: config[KEYS.isMigrating] === true,
     bypassesOwnService: config[KEYS.bypassesOwnService] === true,
     additionalProxyIds: additional === undefined ? undefined : [...new Set(listOf(additional, isString))],

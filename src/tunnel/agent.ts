@@ -42,6 +42,8 @@ const TUNNEL_RESERVE = 4_000
 /** What connections to servers may take from that reserve. */
 const SERVER_RESERVE = 1_000
 const DRAIN_POLL_MS = 500
+/** A wait can last for hours, and each probe may add a line to Envoy's access log. */
+const WAIT_PROBE_MS = 2 * SECOND_MS
 
 interface Configured {
   readonly context: TunnelContext
@@ -142,20 +144,27 @@ export class TunnelAgent {
     }
   }
 
-  /** Asks the other ends to prefer other gateways. Resolves once Envoy has exited, or after the timeout. */
-  async drain(timeoutMs: number): Promise<void> {
+  /**
+   * Asks the other ends to prefer other gateways. Resolves once Envoy has exited, or after the timeout.
+   * @param waitMs - how long the timeout may be put off while Envoy listens
+   */
+  async drain(timeoutMs: number, waitMs = 0): Promise<void> {
     this.#isDraining = true
     const context = this.#configured?.context
     if (!context) return
     this.update(context.config)
-    const deadlineMs = context.clock.nowMs() + timeoutMs
-    while (context.clock.nowMs() < deadlineMs && !context.signal.aborted) {
-      if (this.#sockets.size === 0 && this.#tunnels.every(({ streams }) => streams.size === 0)) {
+    const { clock, signal } = context
+    let listenedMs = clock.nowMs()
+    const waitEndsMs = listenedMs + waitMs
+    while (clock.nowMs() < Math.min(listenedMs, waitEndsMs) + timeoutMs && !signal.aborted) {
+      const isIdle = this.#sockets.size === 0 && this.#tunnels.every(({ streams }) => streams.size === 0)
+      if (isIdle || (listenedMs < waitEndsMs && clock.nowMs() - listenedMs >= WAIT_PROBE_MS)) {
         const probe = await dialTcp(lanDial(context, context.config.Gateway.Lan)).catch(() => undefined)
-        if (!probe) return
-        probe.destroy()
+        if (!probe && isIdle) return
+        if (probe) listenedMs = clock.nowMs()
+        probe?.destroy()
       }
-      await sleep(context.clock, DRAIN_POLL_MS)
+      await sleep(clock, DRAIN_POLL_MS)
     }
   }
 

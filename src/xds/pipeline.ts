@@ -16,6 +16,7 @@ import { withPlaintextHttp } from './plaintext-http.ts'
 import { Refusals, withRefusalClusters } from './refusals.ts'
 import { withTokenChecks } from './resources/authorization/token-checks.ts'
 import { withEscapeHatches } from './resources/escape-hatches.ts'
+import { withWaitMarker } from './resources/gateways/wait-marker.ts'
 import { withHopSettings, withListenerSockets } from './resources/hop-settings.ts'
 import { joinPortGroups } from './resources/inbound/join-groups.ts'
 import { withLocalSource } from './resources/inbound/local-source.ts'
@@ -99,6 +100,7 @@ const STAGES: readonly ProxyStage[] = [
       withRetainedClusters,
     ],
   ),
+  withWaitMarker,
   // After the last stage that matches SPIFFE IDs, and before server names become a matcher.
   withAllTrustDomains,
   // After the stages that enforce intentions, none of which applies to a caller without a certificate.

@@ -8,13 +8,15 @@ import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { createServer, request } from 'node:http'
 import { connect, createServer as createHttp2Server, type Http2Session } from 'node:http2'
+import { createServer as createTcpServer } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { after, before, describe, test } from 'node:test'
 import { setTimeout as pause } from 'node:timers/promises'
+import { connect as connectTls } from 'node:tls'
 import { promisify } from 'node:util'
 import { AccessLogsConfig } from '#codec'
 import { findFreePorts } from '#local'
-import { POD_HOOK_KEY, REFUSED_HEADER, TERMINATING_CHECK_NOTES } from '#mesh'
+import { POD_HOOK_KEY, podConfigOf, REFUSED_HEADER, TERMINATING_CHECK_NOTES } from '#mesh'
 import { buildBootstrap, linuxVersion } from '#xds'
 import { injectedSidecar } from '../../src/kubernetes/injection/testing/running-pod-fixture.ts'
 import { type Datacenter, readEachOther } from '../support/datacenter.ts'
@@ -266,24 +268,31 @@ describe('a terminating pod', { concurrency: true }, () => {
   })
 })
 
-/** Returns the script of the chart's preStop hook, with shorter times. */
-function gatewayHook({ stopsListening }: { stopsListening: boolean }): string {
-  const template = readFileSync(new URL('../../charts/hanse/templates/_termination.tpl', import.meta.url), 'utf8')
-  const script = (/ admin\(\).* done\n/s.exec(template)?.[0] ?? '')
-    .replace('{{ .accepts }}', '1')
-    .replace('{{ .ends }}', '36')
-    .replace(/\{\{- if .stopsListening \}\}(.*)\{\{- end \}\}/s, stopsListening ? '$1' : '')
-    .replace(/\{\{ if .acceptsTunnels \}\}.*?\{\{ else \}\}(.*?)\{\{ end \}\}/, '$1')
-  assert.ok(script && !script.includes('{{'), `cannot expand the template of the hook: ${script}`)
-  return script
+const TEMPLATE = readFileSync(new URL('../../charts/hanse/templates/_termination.tpl', import.meta.url), 'utf8')
+const MESH_GATEWAY_HOOK = 'accepts=1 drains=35 limit=0 stops_listening=true'
+const INGRESS_GATEWAY_HOOK = 'accepts=1 drains=35 limit=0 stops_listening=false'
+/** The chart's defaults. Each sleep takes a twentieth of its time, and advances the shell's clock by all of it. */
+const WAITING_HOOK = `accepts=20 drains=35 limit=86400 stops_listening=true
+  sleep() { local s=\${1/0.5/1}; command sleep $(( s * 5 ))e-2; (( SECONDS += s )); echo "time $SECONDS"; }`
+
+/** Runs the script of the chart's preStop hook with these variables. `outlasts()` reads the clock of WAITING_HOOK. */
+function runGatewayHook(admin: number, variables: string) {
+  const script = / admin\(\).* done\n/s.exec(TEMPLATE)?.[0] ?? assert.fail('the chart has no hook')
+  const ended = promisify(execFile)('bash', ['-c', `${variables}\n${script.replace('19000', String(admin))}`], {
+    maxBuffer: 1 << 26,
+  })
+  let seconds = 0
+  ended.child.stdout?.on('data', (output: string) => {
+    seconds = Number([...output.matchAll(/time (\d+)\n/g)].at(-1)?.[1] ?? seconds)
+  })
+  cleanups.push(() => ended.child.kill())
+  const outlasts = (more: number, until = seconds + more) =>
+    Promise.race([
+      eventually(`the hook has run for ${until} s`, () => seconds > until, PATIENT),
+      ended.then(() => assert.fail(`the hook has ended after ${seconds} s`)),
+    ])
+  return Object.assign(ended, { outlasts })
 }
-
-// Expanded in the short form too, which then fails as soon as the template gets a new action.
-const MESH_GATEWAY_HOOK = gatewayHook({ stopsListening: true })
-const INGRESS_GATEWAY_HOOK = gatewayHook({ stopsListening: false })
-
-const runGatewayHook = (admin: number, script: string) =>
-  promisify(execFile)('bash', ['-c', script.replace('19000', String(admin))])
 
 longTest('a terminating mesh gateway fails no call without a catalog update', async () => {
   const services = ['http', 'grpc', 'tcp'] as const
@@ -324,4 +333,77 @@ longTest('a terminating ingress gateway asks clients to reconnect, and finishes 
   pod.finish()
   assert.equal(await running, '200 next')
   assert.deepEqual(await stopped, { code: 0, signal: null })
+})
+
+describe('a replaced mesh gateway', { concurrency: true }, () => {
+  const waits = { Proxy: { Config: podConfigOf({ waitsForConnections: true }) } }
+
+  /** Starts a gateway with one open connection. The gateway reads only its SNI, so the service need not respond. */
+  async function startWithConnection(name: string, more: object = waits) {
+    const app = createTcpServer((socket) => socket.on('error', () => {}).resume())
+    const [Port = 0] = await findFreePorts(1)
+    await once(app.listen(Port, Address), 'listening')
+    const body = {
+      Kind: 'connect-proxy',
+      Name: `${name}-proxy`,
+      Address,
+      Port,
+      Proxy: { DestinationServiceName: name },
+    }
+    await dc1.client.expect('PUT', '/v1/agent/service/register', { body })
+    const proxy = await startProxy(dc1, `gateway-${name}`, { Kind: 'mesh-gateway', Name: 'replaced', ...more })
+    let servername = ''
+    await eventually('the gateway knows the service', async () => {
+      const clusters = await post(proxy.admin, '/clusters')
+      servername =
+        new RegExp(`^(${name}\\.default\\S+?)::${Address}:`, 'm').exec(clusters)?.[1] ?? assert.fail(clusters)
+    })
+    const open = async () => {
+      const accepted = once(app, 'connection')
+      const socket = connectTls({ host: Address, port: proxy.Port, servername }).on('error', () => {})
+      cleanups.push(() => socket.destroy())
+      await accepted
+      return socket
+    }
+    cleanups.push(() => app.close())
+    return { ...proxy, open, connection: await open() }
+  }
+
+  longTest('keeps listening while a connection is open, and stops after the last', async () => {
+    const { admin, open, connection } = await startWithConnection('lasting')
+    const hook = runGatewayHook(admin, WAITING_HOOK)
+    await hook.outlasts(130)
+    const late = await open()
+    connection.destroy()
+    await hook.outlasts(5)
+    late.destroy()
+    await hook
+  })
+
+  longTest('drains as usual once it may no longer wait, or at its limit', async () => {
+    const [withdrawn, limited, unmarked] = await Promise.all([
+      startWithConnection('withdrawn'),
+      startWithConnection('limited'),
+      startWithConnection('unmarked', {}),
+    ])
+    const hook = runGatewayHook(withdrawn.admin, WAITING_HOOK)
+    const others = [
+      runGatewayHook(limited.admin, WAITING_HOOK.replace('86400', '100')),
+      runGatewayHook(unmarked.admin, WAITING_HOOK),
+    ]
+    await Promise.all([hook.outlasts(70), others[0]?.outlasts(70)])
+    await withdrawn.register({ Proxy: {} })
+    await hook.outlasts(20)
+    await Promise.all([hook, ...others])
+    for (const { connection } of [withdrawn, limited, unmarked]) assert.equal(connection.destroyed, false)
+  })
+
+  longTest('drains as usual after a minute without xDS', async () => {
+    const { admin } = await startWithConnection('orphaned')
+    const hook = runGatewayHook(admin, WAITING_HOOK)
+    await hook.outlasts(40)
+    await dc1.client.expect('PUT', '/v1/agent/service/deregister/gateway-orphaned')
+    await hook.outlasts(60)
+    await hook
+  })
 })

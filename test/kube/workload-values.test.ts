@@ -156,25 +156,30 @@ test('mesh gateways with a host port roll one pod at a time, and drain unless th
   assert.deepEqual(hooks, ['drain_listeners', '"sleep":', undefined])
 })
 
-test("meshGateway.drainSeconds extends each of the gateway's waits, and the pod's grace period", async () => {
-  const waitsWith = async (meshGateway: object, global: object = {}) => {
-    const spec = JSON.stringify(findOf(await renderAll(PROTECTED, { meshGateway, global }), 'mesh-gateway')?.spec)
-    const waits = /(?:GracePeriodSeconds":|SECONDS < |drain-timeout=|"seconds":)(\d+)/g
-    return [...spec.matchAll(waits)].map(([, seconds]) => Number(seconds)).sort((a, b) => a - b)
+test('a gateway that can see its connections may wait for drainSeconds, and any other only drains longer', async () => {
+  const timesOf = async (name: string, values: object) => {
+    const spec = JSON.stringify(findOf(await renderAll(PROTECTED, values), name)?.spec)
+    const times = /(Seconds(?<=PeriodSeconds)|drains|limit|wait-timeout|drain-timeout|seconds)(?:=|":)(\d+)/g
+    return [...spec.matchAll(times)].map(([, what, seconds]) => `${what === 'Seconds' ? 'grace' : what} ${seconds}`)
   }
+  const waitsWith = async (meshGateway: object, global: object = {}) =>
+    (await timesOf('mesh-gateway', { meshGateway, global })).sort().join(', ')
   const distroless = { imageEnvoy: 'envoyproxy/envoy:distroless-v1.40.2' }
-  for (const [drainSeconds, long, short] of [
-    [null, 55, 40],
-    [3_600, 3_600, 3_600],
-  ] as const) {
-    assert.deepEqual(await waitsWith({ drainSeconds, acceptTunnels: true }, { federation: { enabled: true } }), [
-      long,
-      long + 3,
-      long + 5,
-    ])
-    assert.deepEqual(await waitsWith({ drainSeconds }, distroless), [short, long + 5])
-    assert.deepEqual(await waitsWith({ drainSeconds, proxy: 'BuiltIn' }), [short - 5, long + 5])
-  }
+  assert.equal(await waitsWith({}), 'drains 35, grace 86405, limit 86400')
+  assert.equal(
+    await waitsWith({ drainSeconds: 3_600, acceptTunnels: true }, { federation: { enabled: true } }),
+    'drain-timeout 38, drains 35, grace 3605, limit 3600, wait-timeout 3565',
+  )
+  assert.equal(await waitsWith({ proxy: 'BuiltIn' }), 'drain-timeout 35, grace 86405, wait-timeout 86360')
+  assert.equal(await waitsWith({ hostPort: 8443 }), 'drains 35, grace 60, limit 0')
+  assert.equal(await waitsWith({ hostPort: 8443, drainSeconds: 100 }), 'drains 80, grace 105, limit 0')
+  assert.equal(await waitsWith({}, distroless), 'grace 60, seconds 40')
+  assert.equal(await waitsWith({ drainSeconds: 3_600 }, distroless), 'grace 3605, seconds 3600')
+  const ingressWith = async (defaults: object, global: object = {}) =>
+    (await timesOf('ingress-gateway', { ingressGateways: { enabled: true, defaults }, global })).sort().join(', ')
+  assert.equal(await ingressWith({}), 'drains 8, grace 86402, limit 86400')
+  assert.equal(await ingressWith({ drainSeconds: 0 }), 'drains 8, grace 30, limit 0')
+  assert.equal(await ingressWith({}, distroless), 'grace 30, seconds 20')
   await assert.rejects(waitsWith({ drainSeconds: 10 }), /meshGateway.drainSeconds is 10: it must be from 55/)
 })
 

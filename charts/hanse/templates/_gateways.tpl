@@ -293,6 +293,9 @@ placeholder "GATEWAY-NAME" and adds the ports. @param list: kind, the gateway's 
 {{- $isTerminating := eq $kind "terminating-gateway" -}}
 {{- $ports := ternary (list (dict "port" 8443)) ($gateway.service | default dict).ports $isTerminating -}}
 {{- $seconds := $gateway.terminationGracePeriodSeconds | default 30 | int -}}
+{{- /* Kubernetes is minutes slower to delete a namespace whose pods have a long grace period, and API gateways run in the users' namespaces. */ -}}
+{{- $limit := ternary (ternary 0 86400 (eq $kind "api-gateway")) $gateway.drainSeconds (kindIs "invalid" $gateway.drainSeconds) | int -}}
+{{- if or (le $limit $seconds) (not (include "hanse.envoyHasBash" $root)) -}}{{- $limit = 0 -}}{{- end -}}
 {{- $values := deepCopy $gateway -}}
 {{- $_ := set $values "annotations" (include "hanse.mergedStrings" (list $gateway.annotations $defaults.annotations $root) | fromJson) -}}
 {{- $_ := set $values.serviceAccount "annotations" (include "hanse.mergedStrings" (list $gateway.serviceAccount.annotations $defaults.serviceAccount.annotations $root) | fromJson) -}}
@@ -352,7 +355,7 @@ spec:
       serviceAccountName: {{ $object }}
       automountServiceAccountToken: false
       enableServiceLinks: false
-      terminationGracePeriodSeconds: {{ $seconds }}
+      terminationGracePeriodSeconds: {{ if $limit }}{{ add $limit 2 }}{{ else }}{{ $seconds }}{{ end }}
       securityContext:
         {{- include "hanse.workloadSecurity" $workload | nindent 8 }}
         {{- $isLow := eq $kind "api-gateway" }}
@@ -387,7 +390,7 @@ spec:
           # Keep accepting connections until clients have seen the endpoint removal.
           lifecycle:
             {{- $sleep := max (sub $seconds 10) 1 }}
-            {{- include "hanse.gatewayPreStop" (dict "root" $root "accepts" $sleep "ends" (sub $seconds 2) "sleeps" $sleep) | nindent 12 }}
+            {{- include "hanse.gatewayPreStop" (dict "root" $root "accepts" $sleep "ends" (sub $seconds 2) "limit" $limit "sleeps" $sleep) | nindent 12 }}
           {{- /* Envoy is ready once all its listeners are up. */}}
           {{- $ready := dict "httpGet" (dict "path" "/ready" "port" "ready") }}
           {{- include "hanse.gatewayProbes" (list $workload $ready $ready) | nindent 10 }}

@@ -51,7 +51,7 @@ Tunnels between outbound-only datacenters and hubs (docs/decisions/0042-tunnels.
 {{- end -}}
 {{- end -}}
 
-{{/* The agent's container in a mesh gateway pod. @param list: root context, the seconds for which it drains */}}
+{{/* The agent's container in a mesh gateway pod. @param list: root context, the seconds for which it may wait, and those for which it drains */}}
 {{- define "hanse.tunnelContainer" -}}
 {{- $root := first . -}}{{- $global := $root.Values.global -}}{{- $gateway := $root.Values.meshGateway -}}
 {{- /* The port also serves metrics, which in the host network could be reachable from outside the cluster. */ -}}
@@ -79,6 +79,9 @@ Tunnels between outbound-only datacenters and hubs (docs/decisions/0042-tunnels.
     - -ready-bind={{ ternary "127.0.0.1" "[::]" $isLocal }}:{{ $port }}
     - -log-level={{ $global.logLevel }}
     # The agent must outlast Envoy's preStop hook.
+    {{- with index . 1 }}
+    - -wait-timeout={{ . }}s
+    {{- end }}
     - -drain-timeout={{ last . }}s
   volumeMounts:
     {{- include "hanse.gatewayClientMounts" $root | nindent 4 }}

@@ -37,8 +37,8 @@ rules:
     resources: [serviceaccounts]
     verbs: [list, watch]
   {{- end }}
-  {{- if $inject.zoneAwareRouting.enabled }}
-  # A node's topology labels give the locality of its pods.
+  {{- if or $inject.zoneAwareRouting.enabled (and (include "hanse.hasWaitingGateways" .) (not .Values.controller.enabled)) }}
+  # A node's topology labels give the locality of its pods, and its cordon ends the wait of a replaced gateway.
   - apiGroups: [""]
     resources: [nodes]
     verbs: [list, watch]

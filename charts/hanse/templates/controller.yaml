@@ -25,6 +25,11 @@ rules:
   - apiGroups: [""]
     resources: [pods, services]
     verbs: [list, watch]
+  {{- if include "hanse.hasWaitingGateways" . }}
+  - apiGroups: [apps]
+    resources: [deployments]
+    verbs: [list, watch]
+  {{- end }}
   {{- if $isExternal }}
   - apiGroups: [discovery.k8s.io]
     resources: [endpointslices]
@@ -89,6 +94,12 @@ rules:
     resources: [validatingwebhookconfigurations]
     resourceNames: [{{ $name }}-controller]
     verbs: [get, list, watch, patch]
+  {{- if include "hanse.hasWaitingGateways" . }}
+  # A replaced gateway stops waiting for its connections when its node is cordoned.
+  - apiGroups: [""]
+    resources: [nodes]
+    verbs: [list, watch]
+  {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding

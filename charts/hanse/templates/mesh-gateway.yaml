@@ -11,9 +11,10 @@
 {{- /* A replacement cannot start until the old pod releases the host port, so draining prolongs the outage unless another pod serves. */}}
 {{- $hasPeers := gt (int (and $gateway.autoscaling.enabled $gateway.autoscaling.minReplicas | default $gateway.replicas)) 1 }}
 {{- $drains := or (not $bindsHostPort) (and $hasPeers (not $recreates)) }}
-{{- /* Envoy's hook can see connections, and ends with the last. A sleep or the built-in gateway waits less by default. */}}
-{{- $seconds := $gateway.drainSeconds | default 55 | int }}
-{{- $shortSeconds := $gateway.drainSeconds | default 40 | int }}
+{{- /* Only a gateway that can see its connections waits for them. In the others, drainSeconds lengthens every drain. */}}
+{{- $waits := and (not $bindsHostPort) (or (ne $gateway.proxy "Envoy") (not (empty (include "hanse.envoyHasBash" .)))) }}
+{{- $seconds := $gateway.drainSeconds | default (ternary 86400 55 $waits) | int }}
+{{- $shortSeconds := ternary 40 ($gateway.drainSeconds | default 40 | int) $waits }}
 {{ include "hanse.serviceAccount" $workload }}
 {{- if $gateway.service.enabled }}
 ---
@@ -116,6 +117,9 @@ spec:
             - -bind-address=[::]:{{ $gateway.containerPort }}
             - -log-level={{ $global.logLevel }}
             - -drain-timeout={{ ternary (sub $shortSeconds 5) 2 $drains }}s
+            {{- if $waits }}
+            - -wait-timeout={{ sub $seconds $shortSeconds }}s
+            {{- end }}
           volumeMounts:
             {{- include "hanse.gatewayClientMounts" . | nindent 12 }}
       {{- end }}
@@ -133,7 +137,7 @@ spec:
           lifecycle:
             {{- if eq $gateway.proxy "Envoy" }}
             # A mesh gateway cannot ask callers to reconnect, so it waits until their pooled connections expire, after 30 seconds.
-            {{- include "hanse.gatewayPreStop" (dict "root" . "accepts" 20 "stopsListening" true "ends" $seconds "sleeps" $shortSeconds "hasAdminSocket" $gateway.hostNetwork "acceptsTunnels" $gateway.acceptTunnels) | nindent 12 }}
+            {{- include "hanse.gatewayPreStop" (dict "root" . "accepts" 20 "stopsListening" true "ends" (ternary 55 $seconds $waits) "limit" (ternary $seconds 0 $waits) "sleeps" $shortSeconds "hasAdminSocket" $gateway.hostNetwork) | nindent 12 }}
             {{- else }}
             preStop: { exec: { command: [sleep, "5"] } }
             {{- end }}
@@ -145,7 +149,7 @@ spec:
           resources:
             {{- include "hanse.asYaml" (list $gateway.resources $) | nindent 12 }}
         {{- if $tunnelRole }}
-        {{- include "hanse.tunnelContainer" (list . (ternary (add $seconds 3) 2 $drains)) | nindent 8 }}
+        {{- include "hanse.tunnelContainer" (ternary (list . (sub $seconds 35) 38) (list . 0 (ternary (add $seconds 3) 2 $drains)) $waits) | nindent 8 }}
         {{- end }}
 {{- include "hanse.disruptionBudget" (set $workload "hasBudget" $global.disruptionBudgets) }}
 {{- include "hanse.autoscaler" $workload }}

@@ -1,6 +1,7 @@
 /** `hanse connect proxy -gateway=mesh`: runs the mesh gateway. */
 import { formatHostPort, Metrics, systemClock, systemRandom, waitForAbort } from '#base'
-import { AutoLoginHttpClient } from '#client'
+import { AutoLoginHttpClient, serviceInstancesResource } from '#client'
+import { podFactsIn } from '#mesh'
 import { createGatewayConfigSource, GatewayRegistration, MeshGateway, reportTraffic } from '#proxy'
 import { createLongRunningApiClient } from '../api-flags.ts'
 import type { CommandContext } from '../command.ts'
@@ -11,6 +12,7 @@ import { resolveTunnelRole } from './tunnel-role.ts'
 import { isBindableLocalAddress, needsWanListener } from './wan-address.ts'
 
 const DEFAULT_SERVICE = 'mesh-gateway'
+const READ_TIMEOUT_MS = 5_000
 
 /** Runs the mesh gateway until it is stopped. @returns the exit status */
 export async function runMeshGateway(context: CommandContext): Promise<number> {
@@ -23,6 +25,7 @@ export async function runMeshGateway(context: CommandContext): Promise<number> {
   const log = proxyLogger(context, 'gateway')
   const client = createLongRunningApiClient(context)
   const drainMs = flags.durationMs('drain-timeout') ?? DEFAULT_DRAIN_TIMEOUT_MS
+  const waitMs = flags.durationMs('wait-timeout') ?? 0
   const service = flags.string('service') ?? DEFAULT_SERVICE
   const gateway = new MeshGateway({
     host: bind.host,
@@ -61,6 +64,11 @@ export async function runMeshGateway(context: CommandContext): Promise<number> {
   }
   await stopping
   log.info('stopping')
+  await gateway.waitForCalls(waitMs, async () => {
+    const instances = await client.get(serviceInstancesResource(service), { timeoutMs: READ_TIMEOUT_MS })
+    const own = instances.find(({ ServiceAddress }) => ServiceAddress === lan.host)
+    return podFactsIn(own?.ServiceProxy?.Config).waitsForConnections
+  })
   await registration.stop()
   await drainGracefully(drainMs, (leftMs) => gateway.drain(leftMs))
   await gateway.close()

@@ -48,6 +48,11 @@ ClientHello, never terminates TLS, and holds no private key. It gets its routes 
       value: 'host:port',
       help: 'Address to listen on (default: the LAN address; the WAN address is added if it belongs to this host)',
     },
+    'wait-timeout': {
+      kind: 'string',
+      value: 'duration',
+      help: 'How long a replaced gateway pod may wait for its connections before it drains (default: 0s)',
+    },
     'drain-timeout': {
       kind: 'string',
       value: 'duration',

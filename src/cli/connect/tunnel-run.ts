@@ -100,6 +100,7 @@ export async function runTunnel(context: CommandContext): Promise<number> {
     throw cliError('FLAG_VALUE', { flag: 'port', value: String(port), wanted: 'a port from 1 to 65535' })
   const ready = parseAddressFlag(flags, 'ready-bind', TUNNEL_READY_ADDRESS)
   const drainMs = flags.durationMs('drain-timeout') ?? DRAIN_TIMEOUT_MS
+  const waitMs = flags.durationMs('wait-timeout')
   const client = createLongRunningApiClient(context)
   const runner = new TunnelRunner(context)
   try {
@@ -108,7 +109,7 @@ export async function runTunnel(context: CommandContext): Promise<number> {
     runner.log.info('tunnel agent listening', { port })
     await Promise.race([runner.watch(client), waitForAbort(signal)])
     runner.log.info('stopping')
-    await runner.agent.drain(drainMs)
+    await runner.agent.drain(drainMs, waitMs)
     return 0
   } finally {
     runner.close()

@@ -25,6 +25,11 @@ only prints the bootstrap configuration.`,
       help: 'Loopback port for Envoy, as in the gateway’s service meta hanse-tunnel-port (default: 20750)',
     },
     'ready-bind': { kind: 'string', value: 'host:port', help: 'Address of /ready and /metrics (default: [::]:20751)' },
+    'wait-timeout': {
+      kind: 'string',
+      value: 'duration',
+      help: 'How long to put off -drain-timeout while Envoy listens (default: 0s)',
+    },
     'drain-timeout': {
       kind: 'string',
       value: 'duration',

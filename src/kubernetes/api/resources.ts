@@ -87,6 +87,7 @@ export interface Service extends KubeObject {
 export interface Pod extends KubeObject {
   readonly spec?: {
     readonly nodeName?: string
+    readonly terminationGracePeriodSeconds?: number
     readonly volumes?: readonly { readonly name?: string; readonly secret?: { readonly secretName?: string } }[]
   }
   readonly status?: {

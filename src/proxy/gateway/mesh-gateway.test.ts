@@ -86,3 +86,48 @@ test('MeshGateway.close() stops the watch and the listener', async () => {
   await gateway.close()
   assert.equal(signals[0]?.aborted, true)
 })
+
+test('a replaced gateway waits for calls, but not for servers, without permission, or long without an answer', async (t) => {
+  const silent = createServer((socket) => socket.on('error', () => {}).resume()).listen(0, '127.0.0.1')
+  await once(silent, 'listening')
+  const at = { Address: '127.0.0.1', Port: (silent.address() as AddressInfo).port }
+  const SNI = 'db.default.dc1.internal.trust.consul'
+  const clock = new ManualClock()
+  const gateway = new MeshGateway({
+    host: '127.0.0.1',
+    port: 0,
+    clock,
+    limits: { handshakeTimeoutMs: Infinity },
+    source: async function* () {
+      yield MeshGatewayProxyConfig.of({
+        ...proxyConfig,
+        TrustDomain: 'trust.consul',
+        Servers: [{ Node: 's1', ...at }],
+        Services: [{ SNI, Endpoints: [{ ...at, Healthy: true, Weight: 1 }] }],
+      })
+      await new Promise(() => {})
+    },
+  })
+  t.after(() => Promise.all([gateway.close(), silent.close()]))
+  await gateway.start()
+  const open = async (servername: string) => {
+    const accepted = once(silent, 'connection')
+    connectTls({ ...gateway.gateway.address, servername }).on('error', () => {})
+    const [upstream] = await accepted
+    await once(upstream, 'data')
+  }
+  const secondsWaited = async (mayWait: () => Promise<boolean>) => {
+    let [seconds, hasEnded] = [0, false]
+    void gateway.waitForCalls(100_000, mayWait).then(() => {
+      hasEnded = true
+    })
+    for (await turn(); !hasEnded; await turn(), seconds++) clock.advance(1_000)
+    return seconds
+  }
+  await open('s1.server.dc1.consul')
+  assert.equal(await secondsWaited(async () => true), 0)
+  await open(SNI)
+  assert.equal(await secondsWaited(async () => true), 100)
+  assert.equal(await secondsWaited(async () => false), 0)
+  assert.equal(await secondsWaited(() => Promise.reject(new Error('no server'))), 60)
+})

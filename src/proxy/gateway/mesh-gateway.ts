@@ -10,7 +10,10 @@ import {
   type Clock,
   errorMessageOf,
   type Logger,
+  MINUTE_MS,
+  SECOND_MS,
   silentLogger,
+  sleep,
   systemClock,
   systemRandom,
   waitForAbort,
@@ -26,6 +29,8 @@ export type GatewayConfigSource = (signal: AbortSignal) => AsyncIterable<MeshGat
 
 /** Retries quickly for a server that is starting, and backs off during a longer outage. */
 const SOURCE_RETRY: BackoffLimits = { minMs: 50, maxMs: 2_000 }
+/** Without its servers, a gateway would not learn that it must stop waiting. */
+const MAX_WAIT_WITHOUT_SERVERS_MS = MINUTE_MS
 
 /** The SniGateway options, plus the source of the proxy configs from which routes are built. */
 export interface MeshGatewayOptions extends SniGatewayOptions {
@@ -51,6 +56,7 @@ export class MeshGateway {
   readonly #routed = Promise.withResolvers<void>()
   #updates = 0
   #sourceError: string | undefined
+  #trustDomain = ''
 
   constructor(options: MeshGatewayOptions) {
     this.#options = options
@@ -76,6 +82,28 @@ export class MeshGateway {
     return { ready: this.#updates > 0, sourceError: this.#sourceError, updates: this.#updates }
   }
 
+  /**
+   * Keeps listening while calls are open, as the preStop hook of an Envoy gateway does. The connections between servers
+   * do not count, because they never close.
+   *
+   * @param mayWait - asks the servers whether the gateway may still wait
+   */
+  async waitForCalls(limitMs: number, mayWait: () => Promise<boolean>): Promise<void> {
+    const clock = this.#clock
+    const isCall = (sni: string) => sni.toLowerCase().endsWith(`.${this.#trustDomain}`)
+    let allowedMs = clock.nowMs()
+    const endsMs = allowedMs + limitMs
+    while (
+      clock.nowMs() < Math.min(endsMs, allowedMs + MAX_WAIT_WITHOUT_SERVERS_MS) &&
+      this.gateway.hasConnection(isCall)
+    ) {
+      const isAllowed = await mayWait().catch(() => undefined)
+      if (isAllowed === false) return
+      if (isAllowed) allowedMs = clock.nowMs()
+      await sleep(clock, SECOND_MS)
+    }
+  }
+
   /** Stops accepting connections, and resolves when the open connections have closed or the timeout expires. */
   drain(timeoutMs: number): Promise<void> {
     return this.gateway.drain(timeoutMs)
@@ -98,6 +126,7 @@ export class MeshGateway {
       onValue: (proxyConfig) => {
         this.gateway.setRoutes(buildSniRoutes(proxyConfig))
         this.gateway.closeConnectionsTo(proxyConfig.RevokedDatacenters)
+        this.#trustDomain = proxyConfig.TrustDomain.toLowerCase()
         this.#updates++
         this.#routed.resolve()
         this.#sourceError = undefined

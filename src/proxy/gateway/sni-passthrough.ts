@@ -263,6 +263,11 @@ export class SniGateway {
     }
   }
 
+  /** Whether a connection is open whose SNI passes the test. */
+  hasConnection(test: (sni: string) => boolean): boolean {
+    return this.#open.values().some(({ routed }) => routed !== undefined && test(routed.sni))
+  }
+
   /** Stops accepting connections, and resolves when the open connections have closed or the timeout expires. */
   async drain(timeoutMs: number): Promise<void> {
     this.#closing.abort()

@@ -7,6 +7,7 @@
  */
 import { escapeRegex } from '#base'
 import type { Message } from '../messages.ts'
+import { WAIT_MARKER_CLUSTER } from '../resources/gateways/wait-marker.ts'
 import { TERMINATING_CLUSTER } from '../resources/inbound/termination.ts'
 import {
   CLUSTER_LIMIT_STATS,
@@ -45,7 +46,8 @@ const SHORT_LIST = anyOf(
   String.raw`(?:control_plane|cluster_manager|listener_manager)\.[^.]+`,
   String.raw`.+\.update_rejected`,
   String.raw`overload\..+\.(?:pressure|scale_percent|shed_load_count)|envoy\.overload_actions\..+`,
-  ...[`cluster.${TERMINATING_CLUSTER}.membership_total`, ...Object.keys(INBOUND_LIMIT_STATS)].map(escapeRegex),
+  ...[TERMINATING_CLUSTER, WAIT_MARKER_CLUSTER].map((marker) => escapeRegex(`cluster.${marker}.membership_total`)),
+  ...Object.keys(INBOUND_LIMIT_STATS).map(escapeRegex),
 )
 
 /**

@@ -19,6 +19,7 @@ import {
   isAgentNode,
   POD_MANAGED_BY_META_VALUE,
   POD_UID_META_KEY,
+  podConfigOf,
   type TunnelRole,
   tunnelMeta,
   tunnelRoleOf,
@@ -53,6 +54,8 @@ export interface GatewayInstance {
   /** A mesh gateway's other addresses. */
   readonly further?: Readonly<Record<'lan' | 'wan', readonly HostPort[]>>
   readonly ready: boolean
+  /** Whether the pod may wait for its connections when it terminates. */
+  readonly waits?: boolean
   /** Whether the pod is a mesh gateway that supports instance routing. */
   readonly routesInstances?: boolean
   /** Set if the pod is a mesh gateway with a tunnel agent. */
@@ -241,13 +244,24 @@ const isManagedBy =
  * A fingerprint of the registration, stored in the service meta so that one catalog read shows whether an update is
  * needed.
  */
-const versionOf = ({ lan, wan, further, ready, pod, locality, routesInstances, tunnelRole }: GatewayInstance): string =>
+const versionOf = ({
+  lan,
+  wan,
+  further,
+  ready,
+  pod,
+  locality,
+  routesInstances,
+  tunnelRole,
+  waits,
+}: GatewayInstance): string =>
   [
     ...[formatHostPort(lan.host, lan.port), formatHostPort(wan.host, wan.port), ready ? 'passing' : 'critical'],
     ...(pod ? [pod.uid] : []),
     ...(locality ? [`${locality.Region}/${locality.Zone}`] : []),
     ...(routesInstances ? ['instances'] : []),
     ...(tunnelRole ? [tunnelRole] : []),
+    ...(waits ? ['waits'] : []),
     // Hashed, because a meta value has at most 512 characters.
     ...(further ? [hash('sha256', JSON.stringify(further)).slice(0, 16)] : []),
   ].join(' ')
@@ -259,6 +273,10 @@ function registration({ kind, name }: GatewayService, instance: GatewayInstance,
   const tagged = (['lan', 'wan'] as const).flatMap((side) =>
     [instance[side], ...(further?.[side] ?? [])].map((each, at) => [gatewayAddressTag(side, at), addressOf(each)]),
   )
+  const Config = {
+    ...(kind === 'mesh-gateway' && { [FAST_STATS_TAGS_CONFIG_KEY]: true }),
+    ...podConfigOf({ waitsForConnections: instance.waits }),
+  }
   return {
     Node: node,
     Address: nodeAddress,
@@ -270,7 +288,7 @@ function registration({ kind, name }: GatewayService, instance: GatewayInstance,
       ...addressOf(lan),
       TaggedAddresses: Object.fromEntries(tagged),
       ...(locality && { Locality: locality }),
-      ...(kind === 'mesh-gateway' ? { Proxy: { Config: { [FAST_STATS_TAGS_CONFIG_KEY]: true } } } : {}),
+      ...(Object.keys(Config).length > 0 && { Proxy: { Config } }),
       Meta: {
         ...(kind === 'mesh-gateway' ? { 'consul-wan-federation': '1' } : {}),
         ...(instance.routesInstances && INSTANCE_ROUTING_META),

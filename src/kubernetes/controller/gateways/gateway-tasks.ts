@@ -31,6 +31,7 @@ import {
   reconcileGatewayInstances,
   withLocalities,
 } from './gateway-catalog.ts'
+import { WaitingGateways } from './waiting-gateways.ts'
 
 const MESH_GATEWAY = 'mesh-gateway'
 const EDGE_GATEWAYS = 'ingress-gateway,terminating-gateway,api-gateway'
@@ -124,8 +125,9 @@ export class GatewayReconcileTasks {
       return buildMeshGatewayInstances(settings, pods.all, service.get(`${name}-mesh-gateway`))
     }
     this.#meshGateways = instances
+    const waiting = new WaitingGateways({ namespace, labelSelector, onChange }, this.#tasks.dependencies)
     const catalog = this.#tasks.start('mesh gateways in the catalog', 30 * SECOND_MS, async () => {
-      const found = await instances()
+      const found = await waiting.mark(await instances(), pods.all, { name: `${name}-mesh-gateway`, namespace })
       await this.#tasks.localAclReady.promise
       const gateway = { kind: MESH_GATEWAY, name: meshGateway.service }
       await reconcileGatewayInstances(this.#tasks.servers.as('local'), gateway, found, settings.cluster)
@@ -160,6 +162,7 @@ export class GatewayReconcileTasks {
     const onChange = () => task.trigger()
     const pods = new Informer<Pod>({ resource: PODS, ...query, onChange }, this.#tasks.dependencies)
     const services = new Informer<Service>({ resource: SERVICES, ...query, onChange }, this.#tasks.dependencies)
+    const waiting = new WaitingGateways({ ...query, onChange }, this.#tasks.dependencies)
     const { nodes } = this.#tasks
     nodes?.onChange(onChange)
     const run = async () => {
@@ -170,11 +173,10 @@ export class GatewayReconcileTasks {
         const own = pods.all.filter(
           ({ metadata }) => metadata.namespace === place.namespace && metadata.labels?.['gateway'] === place.shortName,
         )
-        const service = services.get(`${prefix}-${place.shortName}`, place.namespace)
-        const instances = withLocalities(
-          buildEdgeGatewayInstances(gateway, own, service, gateway.placement !== undefined),
-          nodes,
-        )
+        const name = `${prefix}-${place.shortName}`
+        const service = services.get(name, place.namespace)
+        const found = buildEdgeGatewayInstances(gateway, own, service, gateway.placement !== undefined)
+        const instances = withLocalities(await waiting.mark(found, own, { name, namespace: place.namespace }), nodes)
         // A failure for one gateway must not block the others.
         await reconcileGatewayInstances(this.#tasks.servers.as('local'), gateway, instances, cluster).catch(
           (error: unknown) => problems.push(error),
