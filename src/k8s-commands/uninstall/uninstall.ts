@@ -56,8 +56,10 @@ export interface UninstallOptions {
   readonly confirm: () => Promise<boolean>
 }
 
-/** Timeout for each step: stopping the controller, `helm uninstall`, and termination of the other pods. */
+/** Timeout for stopping a component, and for `helm uninstall`. */
 const TERMINATION_TIMEOUT_SECONDS = 90
+/** A gateway with open connections starts to drain a minute after the last server has stopped. */
+const GATEWAY_TIMEOUT_SECONDS = 2 * TERMINATION_TIMEOUT_SECONDS
 /** More than the deadline of the Job that detaches a cluster. */
 const HOOK_TIMEOUT_SECONDS = 200
 
@@ -149,7 +151,7 @@ async function remove(
       },
     )
     // Wait for the pods to terminate, because Helm returns while gateway pods are still draining connections.
-    await waitForPodsDeleted(`app=consul,release=${release}`, tools)
+    await waitForPodsDeleted(`app=consul,release=${release}`, tools, GATEWAY_TIMEOUT_SECONDS)
     print(summary)
   }
   if (settings !== undefined && !others.some(({ domain }) => domain === settings.domain)) {
@@ -288,15 +290,13 @@ async function stop(component: keyof typeof WORKLOAD_KINDS, release: string, too
   await waitForPodsDeleted(selector, tools)
 }
 
-async function waitForPodsDeleted(selector: string, tools: ClusterTools): Promise<void> {
-  await tools.kubectl([
-    'wait',
-    '--for=delete',
-    'pod',
-    '--selector',
-    selector,
-    `--timeout=${TERMINATION_TIMEOUT_SECONDS}s`,
-  ])
+async function waitForPodsDeleted(
+  selector: string,
+  tools: ClusterTools,
+  seconds = TERMINATION_TIMEOUT_SECONDS,
+): Promise<void> {
+  const args = ['wait', '--for=delete', 'pod', '--selector', selector, `--timeout=${seconds}s`]
+  await tools.kubectl(args, { timeoutMs: 2 * seconds * SECOND_MS })
 }
 
 /**
