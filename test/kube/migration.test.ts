@@ -57,7 +57,7 @@ after(() => clusters?.end())
 /** Runs a script and waits for its old pods and its changes to take effect, all under load. */
 function assertNoCallFails(script: string): void {
   const settled = `for dc in dc1 dc2; do
-      while kubectl --context $dc get pods --all-namespaces | grep -q Terminating; do sleep 0.5; done
+      while kubectl --context $dc get pods --all-namespaces --selector component!=mesh-gateway | grep -q Terminating; do sleep 0.5; done
     done; sleep 10`
   const loads = [{ from: outside, pod: CLIENT, urls: [ENTRY] }]
   const { results, failures } = resultsDuring(clusters, loads, `set -e\n${script}\n${settled}`)

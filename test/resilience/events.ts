@@ -5,7 +5,8 @@ import assert from 'node:assert/strict'
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Random } from '#base'
 import { IMAGE } from '../kube/clusters.ts'
-import type { Federation, Pod } from './federation.ts'
+import { type Federation, GATEWAYS_WAIT, type Pod } from './federation.ts'
+import { gatewayUpgrade } from './gateway-events.ts'
 import {
   CONTEXTS,
   type Context,
@@ -44,6 +45,11 @@ export interface MeshEvent {
   /** The row's title in the table of results. */
   readonly title: string
   readonly steps: readonly Step[]
+  /** Changes that are not judged. The callers reconnect after each. */
+  readonly setUp?: (federation: Federation) => void
+  readonly tearDown?: (federation: Federation) => void
+  /** The cluster whose callers use the mode `remote`. */
+  readonly bypassesOwnGateways?: Context
   /** Calls may fail, but hardly more than without the mesh. */
   readonly isOutage?: boolean
   /** Whether the outage leaves some routes no instance at all. */
@@ -108,14 +114,8 @@ function nodeOfGateway({ pods }: Federation, random: Random): string {
 
 const drain =
   (choose: typeof nodeOfGateway): Step =>
-  (federation, random) => {
-    const node = choose(federation, random)
-    try {
-      federation.kubectl('dc1', `drain ${node} --delete-emptydir-data --ignore-daemonsets --timeout 200s`)
-    } finally {
-      federation.kubectl('dc1', `uncordon ${node}`)
-    }
-  }
+  (federation, random) =>
+    federation.drain('dc1', choose(federation, random), '--timeout 200s')
 
 const killServers: Step = async ({ clusters, pods }, random) => {
   for (const context of CONTEXTS) {
@@ -128,7 +128,7 @@ const killServers: Step = async ({ clusters, pods }, random) => {
   }
 }
 
-/** Changes the image's tag, which replaces the servers, controllers and gateways as a new release does. */
+/** Changes the image's tag, which replaces the servers and controllers as a new release does. */
 const upgrade: Step = ({ clusters, pods }) => {
   const tag = `docker.io/library/hanse:upgrade-${Date.now()}`
   for (const node of new Set(pods.flatMap((pod) => pod.node ?? []))) {
@@ -257,7 +257,8 @@ export const EVENTS: Readonly<Record<string, MeshEvent>> = {
   },
   'leader-drain': { title: "The node of the controller's leader is drained", steps: [drain(nodeOfLeader)] },
   'gateway-drain': { title: 'The node of a mesh gateway is drained', steps: [drain(nodeOfGateway)] },
-  upgrade: { title: 'A Helm upgrade replaces all servers, controllers and gateways', steps: [upgrade] },
+  upgrade: { title: 'A Helm upgrade replaces all servers and controllers', steps: [upgrade] },
+  ...(GATEWAYS_WAIT && { 'gateway-upgrade': gatewayUpgrade(upgrade) }),
   'server-crash': { title: 'A server crashes in each cluster', steps: [killServers], killsContainers: true },
   'power-loss': {
     title: 'A node with a mesh gateway loses power for a minute, three times',

@@ -7,7 +7,7 @@ import { errorMessageOf, type Random } from '#base'
 import { eventually } from '../support/eventually.ts'
 import { Caller } from './callers.ts'
 import type { MeshEvent } from './events.ts'
-import type { Federation } from './federation.ts'
+import { type Federation, GATEWAYS_WAIT } from './federation.ts'
 import { CONTEXTS, ECHO_REPLICAS, intentions, NAMESPACES } from './manifests.ts'
 import { type Outage, Outcome, timeOf } from './outcome.ts'
 import { HANG_MS } from './pods/protocol.ts'
@@ -72,6 +72,7 @@ export class Experiment {
         this.#setGuest('allow')
       }
     }
+    if (event.setUp) await attempt('set up', () => this.#reconnect(event.setUp))
     await attempt('allow guest', async () => {
       this.#setGuest('allow')
       await this.#holdConnections()
@@ -87,12 +88,36 @@ export class Experiment {
       await this.#collect(outcome, [])
       await this.#checkProxies(outcome)
     })
+    if (event.tearDown || this.#federation.pods.some(({ isWaiting }) => isWaiting))
+      await attempt('tear down', () => this.#reconnect(event.tearDown))
     return outcome
+  }
+
+  /** Makes a change, and closes all connections, upon which the waiting gateways must exit. */
+  async #reconnect(change: MeshEvent['setUp']): Promise<void> {
+    const federation = this.#federation
+    change?.(federation)
+    await federation.settle()
+    await delay(OBSERVE_MS)
+    await Promise.all([...this.#callers, this.#guest].map((caller) => caller.send('release')))
+    const haveExited = async () => {
+      await federation.settle()
+      assert.deepEqual(
+        federation.pods.filter(({ isWaiting }) => isWaiting),
+        [],
+      )
+    }
+    await eventually('no gateway waits', haveExited, { timeoutMs: HANG_MS, pollMs: 1_000 })
+    await Promise.all(this.#callers.map((caller) => caller.untilServed()))
+    await Promise.all(this.#callers.map((caller) => caller.send('report')))
+    this.#proxies = readProxies(federation)
   }
 
   async #observe(outcome: Outcome, change: () => unknown): Promise<void> {
     const { isOutage, killsContainers } = outcome.event
     const before = this.#federation.pods
+    const { drained } = this.#federation
+    drained.clear()
     const startMs = Date.now()
     await change()
     const outage = isOutage ? { startMs, endMs: Date.now() } : undefined
@@ -107,7 +132,9 @@ export class Experiment {
       outcome.note(`${namespace}/${name} on ${node} has stopped`)
       if (restarts.has(uid) && !killsContainers) outcome.problems.push(`a container of ${name} on ${node} crashed`)
     }
-    await this.#collect(outcome, stopped, outage)
+    // A replaced gateway exits only after its last connection, so it excuses no closed one.
+    const mayCut = stopped.filter(({ role, node }) => role !== 'mesh-gateway' || !GATEWAYS_WAIT || drained.has(node))
+    await this.#collect(outcome, mayCut, outage)
     await this.#checkProxies(outcome)
   }
 

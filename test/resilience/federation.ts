@@ -9,6 +9,10 @@ import { CONTEXTS, type Context, echoDefaults, intentions, proxyDefaults, worklo
 import { options } from './options.ts'
 
 const SETTLE_MS = 240_000
+/** A gateway that is still terminating after this long has outlasted a drain, and so waits for its connections. */
+const DRAIN_MS = 60_000
+/** The previous release's gateways cannot wait, and those of a hub would wait for their tunnels until the limit. */
+export const GATEWAYS_WAIT = !options.previousRelease && !options.outboundOnly
 const ENTRY_KINDS = 'servicerouters,serviceresolvers,serviceintentions,servicedefaults,proxydefaults'
 
 /** A pod that has not been removed yet. */
@@ -22,6 +26,8 @@ export interface Pod {
   readonly role: string | undefined
   readonly restarts: number
   readonly hasSidecar: boolean
+  /** Whether the pod is a replaced mesh gateway that waits for its connections. */
+  readonly isWaiting: boolean
 }
 
 /** The fields of Pods, Deployments, StatefulSets and custom resources that the suite reads. */
@@ -30,6 +36,7 @@ interface Item {
   metadata: Record<'name' | 'namespace' | 'uid', string> & {
     generation?: number
     deletionTimestamp?: string
+    deletionGracePeriodSeconds?: number
     labels?: Record<string, string>
   }
   spec: { nodeName?: string; replicas?: number; initContainers?: { name: string }[] }
@@ -40,8 +47,13 @@ interface Item {
   }
 }
 
+function isWaiting({ labels, deletionTimestamp = '', deletionGracePeriodSeconds = 0 }: Item['metadata']): boolean {
+  const deletedMs = Date.parse(deletionTimestamp) - deletionGracePeriodSeconds * 1_000
+  return GATEWAYS_WAIT && labels?.component === 'mesh-gateway' && Date.now() - deletedMs > DRAIN_MS
+}
+
 function isSettled({ kind, metadata, spec, status = {} }: Item): boolean {
-  if (metadata.deletionTimestamp) return false
+  if (metadata.deletionTimestamp) return kind === 'Pod' && isWaiting(metadata)
   if (spec.replicas !== undefined) {
     const counts = [status.replicas, status.updatedReplicas, status.readyReplicas]
     return status.observedGeneration === metadata.generation && counts.every((count = 0) => count === spec.replicas)
@@ -50,7 +62,8 @@ function isSettled({ kind, metadata, spec, status = {} }: Item): boolean {
   return condition?.status === 'True' && (condition.observedGeneration ?? metadata.generation) === metadata.generation
 }
 
-function podOf(context: Context, { metadata: { name, namespace, uid, labels }, spec, status }: Item): Pod {
+function podOf(context: Context, { metadata, spec, status }: Item): Pod {
+  const { name, namespace, uid, labels } = metadata
   const containers = [...(status?.initContainerStatuses ?? []), ...(status?.containerStatuses ?? [])]
   const restarts = containers.reduce((sum, { restartCount }) => sum + restartCount, 0)
   const hasSidecar = spec.initContainers?.some((each) => each.name === 'envoy-sidecar') ?? false
@@ -63,6 +76,7 @@ function podOf(context: Context, { metadata: { name, namespace, uid, labels }, s
     role: labels?.component ?? labels?.app,
     restarts,
     hasSidecar,
+    isWaiting: isWaiting(metadata),
   }
 }
 
@@ -72,6 +86,8 @@ export class Federation {
   readonly primary: Installation
   /** The pods at the end of the last `settle()`. */
   pods: readonly Pod[] = []
+  /** The nodes that the current step has drained. */
+  readonly drained = new Set<string | undefined>()
 
   constructor(clusters: Clusters) {
     this.clusters = clusters
@@ -81,7 +97,8 @@ export class Federation {
   /** Installs Hanse with further `name=value` settings. */
   install(settings: readonly string[]): void {
     const size = options.short ? ['server.replicas=1', `meshGateway.replicas=${options.outboundOnly ? 2 : 1}`] : []
-    const set = [...size, ...settings].map((setting) => `-set ${setting}`).join(' ')
+    const limit = options.outboundOnly ? ['meshGateway.drainSeconds=55'] : []
+    const set = [...size, ...limit, ...settings].map((setting) => `-set ${setting}`).join(' ')
     if (options.previousRelease) {
       loadPreviousImage(this.clusters)
       this.clusters.sh(`'${previousProgram()}' k8s install -context dc1 -context dc2 ${set}`)
@@ -115,13 +132,23 @@ export class Federation {
     this.kubectl(context, 'delete --ignore-not-found --filename objects.json')
   }
 
+  /** Drains a node, and uncordons it again. */
+  drain(context: Context, node: string, flags: string): void {
+    this.drained.add(node)
+    try {
+      this.kubectl(context, `drain ${node} --delete-emptydir-data --ignore-daemonsets ${flags}`)
+    } finally {
+      this.kubectl(context, `uncordon ${node}`)
+    }
+  }
+
   /** Waits for the address of a Service's load balancer. */
   addressOf(context: Context, namespace: string, name: string): Promise<string> {
     const read = `get service ${name} --namespace ${namespace} --output jsonpath='{.status.loadBalancer.ingress[0].ip}'`
     return this.clusters.until(`${name} has an address`, `kubectl --context ${context} ${read}`, Boolean)
   }
 
-  /** Waits until all rollouts are complete, all pods are ready or gone, and all custom resources are synced. */
+  /** Waits until all rollouts are complete, all pods are ready, waiting or gone, and all custom resources are synced. */
   async settle(timeoutMs = SETTLE_MS): Promise<void> {
     const pods: Pod[] = []
     for (const context of CONTEXTS) {

@@ -65,7 +65,11 @@ export class Outcome {
       closed: reports.flatMap(({ closed }) => closed).filter(({ path }) => path === route.name),
     }))
     // A caller cannot see which gateways carry its connection.
-    const isCrossingLost = isOutage || stopped.some(({ role }) => role === 'mesh-gateway')
+    const isCrossingLost = (from: Route['from']) =>
+      isOutage ||
+      stopped.some(
+        ({ role, context }) => role === 'mesh-gateway' && (context !== from || from !== this.event.bypassesOwnGateways),
+      )
     for (const { name, mode, from, to, isTunneled, count, failed, closed } of observed) {
       if (isOutage && isTunneled) {
         const late = failed.filter(({ atMs }) => atMs - outage.endMs > TUNNEL_RECOVERY_MS)
@@ -79,7 +83,7 @@ export class Outcome {
       if (failed.length > 0) this.note(`${name}: ${failed.length} of ${count} calls failed`)
       if (mode === 'plain') continue
       const needless = closed.filter(({ pod }) => !stopped.some((one) => one.name === pod))
-      if (from === to || !isCrossingLost) this.problems.push(...describe('closed', needless))
+      if (from === to || !isCrossingLost(from)) this.problems.push(...describe('closed', needless))
       const hung = [...failed, ...closed].filter(({ waitedMs }) => waitedMs > HANG_MS)
       this.problems.push(...describe('hung', hung))
       const stale = closed.filter((one) => isOutage && one.atMs - outage.startMs > HANG_MS && !needless.includes(one))

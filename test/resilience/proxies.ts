@@ -72,11 +72,14 @@ function stateOf([, { stats }, { configs = [] }]: Line): EnvoyState {
   }
 }
 
-/** Reads the admin interface of every Envoy, except the sidecar of `guest`, which loses its upstreams at each deny. */
+/**
+ * Reads the admin interface of every Envoy, except the sidecar of `guest`, which loses its upstreams at each deny, and
+ * waiting gateways, which may exit at any time.
+ */
 export function readProxies({ clusters, pods }: Federation): Proxies {
   clusters.write('envoys.sh', READ_ENVOYS)
-  const wanted = pods.filter(({ namespace, role, hasSidecar }) =>
-    namespace === 'mesh' || hasSidecar ? role !== 'guest' : role === 'mesh-gateway',
+  const wanted = pods.filter(({ namespace, role, hasSidecar, isWaiting }) =>
+    namespace === 'mesh' || hasSidecar ? role !== 'guest' : role === 'mesh-gateway' && !isWaiting,
   )
   const proxies = new Map<string, EnvoyState>()
   for (const [node = '', ofNode] of Map.groupBy(wanted, (pod) => pod.node)) {
