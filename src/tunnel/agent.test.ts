@@ -249,3 +249,22 @@ test("tunnels survive a move to a company's intermediate as the mesh root, and n
   await hasTunnels(await lab.agent('farm', { ...company.trust, Leaf: company.leaf('farm') }), 1)
   assert.equal(String(await echo(socket, 'still open')), 'still open')
 })
+
+test('a stopping agent waits while Envoy listens, and then only for its timeout', async (t) => {
+  const lab = await TunnelLab.start(t)
+  const envoy = lab.echoServer('shop')
+  const Gateway = { Lan: await lab.listen(envoy), Wan: lab.wan, Healthy: true }
+  const shop = await lab.agent('shop', { Gateway })
+  await hasTunnels(shop, 1)
+  const { socket } = await lab.open(lab.backends[0]!, 'shop')
+  let hasDrained = false
+  void shop.agent.drain(10_000, 86_400_000).then(() => {
+    hasDrained = true
+  })
+  const laterMs = lab.clock.nowMs() + 20_000
+  await lab.hurry('the timeout has passed twice', () => lab.clock.nowMs() > laterMs)
+  assert.equal(hasDrained, false)
+  assert.equal(String(await echo(socket, 'open')), 'open')
+  envoy.close()
+  await lab.hurry('the agent has drained', () => hasDrained)
+})
