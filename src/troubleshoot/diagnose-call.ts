@@ -4,11 +4,11 @@
  */
 
 import { formatHostPort, joinPeerSource } from '#base'
-import type { DiscoveryTarget, IndexedCARoots, NodeService } from '#codec'
+import type { IndexedCARoots, NodeService } from '#codec'
 import { concludeCall } from '#mesh'
 import { diagnoseApiGateway } from './diagnose-api-gateway.ts'
 import { diagnoseIntention } from './diagnose-intention.ts'
-import { diagnoseIssuerTrust } from './diagnose-issuer.ts'
+import { diagnoseTrust } from './diagnose-issuer.ts'
 import { diagnoseRateLimits } from './diagnose-limits.ts'
 import {
   diagnoseFailedQuery,
@@ -46,7 +46,7 @@ import {
   workingHop,
 } from './hop.ts'
 import { diagnosePeerTarget, isImportHealthy } from './peers/diagnose-peering.ts'
-import { endOfTarget } from './peers/peer-names.ts'
+import { describeTarget, endOfTarget } from './peers/peer-names.ts'
 import { describeProtocol, findServicePort } from './protocol.ts'
 import { diagnoseRoutes } from './routes/routed-call.ts'
 import { findUpstream } from './upstream.ts'
@@ -101,12 +101,13 @@ export function diagnoseCall(facts: CallFacts): CallDiagnosis {
     .flatMap((way) => clusterHops(facts, way))
     .map((hop) => (hop.Name === 'intention' ? hop : doubted(hop, routeDoubt)))
   const ofWay = [...routingHops(facts), ...ofClusters]
-  const isWayOnly = (hop: HopDiagnosis) => hop.Name !== 'intention' && hop.Evidence === 'inferred'
+  const isWayOnly = (hop: HopDiagnosis) =>
+    hop.Name !== 'intention' && hop.Name !== 'certificate' && hop.Evidence === 'inferred'
   const found = distinct([
     ...callerHops(facts, traffic.State === 'works').map((hop) =>
       hop.Name === 'upstream' || hop.Name === 'destination' ? doubted(hop, doubt) : hop,
     ),
-    ...caHops(facts),
+    caHop(Datacenter, facts.authority, facts.nowMs),
     ...ofWay.map((hop) => (isWayOnly(hop) ? doubted(hop, doubt) : hop)),
   ])
   // Check the proxy's config only if no earlier hop is broken, because the config depends on all of those hops. Also
@@ -195,19 +196,6 @@ function upstreamRemedy({ source, destination, datacenter, target, peer }: CallF
   }
 }
 
-function caHops({ question: { datacenter }, authority, clusters: ways, nowMs }: CallFacts): readonly HopDiagnosis[] {
-  const own = caHop(datacenter, authority, nowMs)
-  if (own.State !== 'works') return [own]
-  const others = new Map(
-    ways.flatMap(({ targets }) => targets.map((each) => [each.target.Datacenter, each.authority] as const)),
-  )
-  others.delete(datacenter)
-  const hops = [...others].map(([name, theirs]) =>
-    trustHop(datacenter, fetchedValueOr(authority, undefined), name, theirs),
-  )
-  return [own, ...hops]
-}
-
 function caHop(datacenter: string, result: FetchResult<IndexedCARoots>, nowMs: number): HopDiagnosis {
   if (!('value' in result))
     return diagnoseFailedQuery('certificate', `the certificate authority of ${datacenter}`, result)
@@ -223,29 +211,6 @@ function caHop(datacenter: string, result: FetchResult<IndexedCARoots>, nowMs: n
     return brokenHop('certificate', text, SEE_FEDERATION_STATUS)
   }
   return workingHop('certificate', `${datacenter} issues certificates for trust domain ${TrustDomain}`)
-}
-
-function trustHop(
-  datacenter: string,
-  own: IndexedCARoots | undefined,
-  name: string,
-  result: FetchResult<IndexedCARoots>,
-): HopDiagnosis {
-  const [here, there] = [
-    { name: datacenter, roots: own },
-    { name, roots: fetchedValueOr(result, undefined) },
-  ]
-  const rejected = diagnoseIssuerTrust(here, there) ?? diagnoseIssuerTrust(there, here)
-  if (rejected) return rejected
-  if (!('value' in result)) return diagnoseFailedQuery('certificate', `the certificate authority of ${name}`, result)
-  const trusts = (one: IndexedCARoots | undefined, other: IndexedCARoots | undefined) =>
-    (one?.Roots ?? []).some(({ ID }) => ID === other?.ActiveRootID)
-  const theirs = result.value
-  if (own?.TrustDomain === theirs.TrustDomain && trusts(own, theirs) && trusts(theirs, own)) {
-    return workingHop('certificate', `${datacenter} and ${name} trust each other's certificates`)
-  }
-  const text = `${datacenter} and ${name} do not trust each other's certificates: their trust domains are ${own?.TrustDomain} and ${theirs.TrustDomain}`
-  return brokenHop('certificate', text, SEE_FEDERATION_STATUS)
 }
 
 function routingHops(facts: CallFacts): readonly HopDiagnosis[] {
@@ -282,35 +247,47 @@ function chainHops({ question, chain, clusters: ways, protocol, ports }: CallFac
   ]
 }
 
-function describeTarget({ Service, ServiceSubset, Datacenter, Peer }: DiscoveryTarget): string {
-  return `${Service}${ServiceSubset && ` (${ServiceSubset})`} in ${Peer === '' ? Datacenter : `peer "${Peer}"`}`
-}
-
 /**
  * Diagnoses one Envoy cluster. Checks the target that receives the traffic, which is the first target in failover order
- * that has a healthy instance.
+ * that has a healthy instance. A fault of a later target does not affect the call, so it is a warning.
  */
 function clusterHops(facts: CallFacts, { targets, allTargets }: ClusterFacts): readonly HopDiagnosis[] {
   const { status, question } = facts
   const ends = allTargets.map((target) => {
     const own = targets.find((each) => each.target === target)
     const isHealthy = own ? healthyInstancesOf(own).length > 0 : isImportHealthy(status, target)
-    const hops = own ? targetHops(facts, own) : diagnosePeerTarget(status, target, question.source, question.datacenter)
-    const cause = own ? diagnoseTargetHealth(own) : hops.find(({ State }) => State === 'broken')
-    return { name: describeTarget(target), isOfPeer: !own, isHealthy, hops, cause: cause?.Text ?? '' }
+    const hops = own
+      ? [...trustHops(facts, own), ...targetHops(facts, own)]
+      : diagnosePeerTarget(status, target, question.source, question.datacenter)
+    const fault = hops.find(({ State }) => State === 'broken')
+    const health = own && diagnoseTargetHealth(own)
+    return { name: describeTarget(target), isHealthy, hops, fault, health }
   })
-  const [first, ...others] = ends
+  const [first] = ends
   if (!first) return []
   const end = ends.find(({ isHealthy }) => isHealthy) ?? first
+  const standbys = ends.filter((each) => each !== first && each !== end)
+  const unusable = standbys.flatMap(({ name, fault }) =>
+    fault ? warningHop(fault.Name, `calls cannot fail over to ${name}: ${fault.Text}`) : [],
+  )
   if (end !== first) {
     const text = `${first.name} has no healthy instance: calls fail over to ${end.name}`
-    return [warningHop('endpoints', text, { Hint: first.cause }), ...end.hops]
+    return [
+      warningHop('endpoints', text, { Hint: (first.health ?? first.fault)?.Text ?? '' }),
+      ...end.hops,
+      ...unusable,
+    ]
   }
-  const unusable = others.filter(({ isOfPeer, isHealthy }) => isOfPeer && !isHealthy)
-  return [
-    ...end.hops,
-    ...unusable.map(({ name, cause }) => warningHop('peering', `calls cannot fail over to ${name}: ${cause}`)),
-  ]
+  const hidden = end.isHealthy ? undefined : standbys.find(({ health, fault }) => health?.State === 'unknown' && !fault)
+  const doubt = hidden ? `calls may fail over to ${hidden.name}, which cannot be checked` : ''
+  return [...end.hops.map((hop) => doubted(hop, doubt)), ...unusable]
+}
+
+function trustHops({ question: { datacenter }, authority }: CallFacts, end: TargetFacts): readonly HopDiagnosis[] {
+  const { Datacenter } = end.target
+  // The hop of the caller's own CA reports a failed query.
+  if (Datacenter === datacenter || !('value' in authority)) return []
+  return [diagnoseTrust(datacenter, authority.value, Datacenter, end.authority)]
 }
 
 function targetHops(facts: CallFacts, end: TargetFacts): readonly HopDiagnosis[] {

@@ -5,7 +5,9 @@ import { X509Certificate } from 'node:crypto'
 import { foldCase } from '#base'
 import { subjectKeyIdOf } from '#ca'
 import type { IndexedCARoots } from '#codec'
-import { brokenHop, type HopDiagnosis } from './hop.ts'
+import { diagnoseFailedQuery } from './diagnose-service.ts'
+import { type FetchResult, fetchedValueOr } from './facts.ts'
+import { brokenHop, type HopDiagnosis, SEE_FEDERATION_STATUS, workingHop } from './hop.ts'
 
 /** A datacenter's name and CA roots. `roots` is undefined if the ConnectCA.Roots query failed. */
 export interface DatacenterRoots {
@@ -38,4 +40,32 @@ export function diagnoseIssuerTrust(verifier: DatacenterRoots, signer: Datacente
   const accepted = issuers.map(({ Subject }) => Subject).join(', ') || 'none'
   const text = `${signer.name} signs with the key ${keyId}, which ${verifier.name} does not accept. Accepted issuers for ${signer.name}: ${accepted}`
   return brokenHop('certificate', text, { ...REMEDY, Hint: 'both datacenters must be able to reach the primary' })
+}
+
+/** Checks that the servers know the datacenter `name`, and that it and the caller's trust each other's certificates. */
+export function diagnoseTrust(
+  datacenter: string,
+  own: IndexedCARoots | undefined,
+  name: string,
+  result: FetchResult<IndexedCARoots>,
+): HopDiagnosis {
+  const [here, there] = [
+    { name: datacenter, roots: own },
+    { name, roots: fetchedValueOr(result, undefined) },
+  ]
+  const rejected = diagnoseIssuerTrust(here, there) ?? diagnoseIssuerTrust(there, here)
+  if (rejected) return rejected
+  if ('error' in result && result.isUnknownDatacenter) {
+    const text = `the datacenter ${name} is unknown to the servers`
+    return brokenHop('certificate', text, { Hint: 'check its name', Command: 'hanse catalog datacenters' })
+  }
+  if (!('value' in result)) return diagnoseFailedQuery('certificate', `the certificate authority of ${name}`, result)
+  const trusts = (one: IndexedCARoots | undefined, other: IndexedCARoots | undefined) =>
+    (one?.Roots ?? []).some(({ ID }) => ID === other?.ActiveRootID)
+  const theirs = result.value
+  if (own?.TrustDomain === theirs.TrustDomain && trusts(own, theirs) && trusts(theirs, own)) {
+    return workingHop('certificate', `${datacenter} and ${name} trust each other's certificates`)
+  }
+  const text = `${datacenter} and ${name} do not trust each other's certificates: their trust domains are ${own?.TrustDomain} and ${theirs.TrustDomain}`
+  return brokenHop('certificate', text, SEE_FEDERATION_STATUS)
 }

@@ -19,7 +19,7 @@ function registerRemedy(name: string, datacenter: string): Remedy {
 }
 
 /** Checks that a service has instances and sidecars. If either is missing, further checks are pointless. */
-export function diagnoseRegistration(service: ServiceFacts): readonly HopDiagnosis[] {
+export function diagnoseRegistration(service: Omit<ServiceFacts, 'proxies'>): readonly HopDiagnosis[] {
   const { name, datacenter, instances, meshEndpoints } = service
   if (!('value' in instances))
     return [diagnoseFailedQuery('registration', `whether ${name} is registered in ${datacenter}`, instances)]

@@ -9,7 +9,14 @@ import { type GatewayHop, gatewaysToDial, routeWithTunnels } from '#mesh'
 import { diagnoseFailedQuery } from './diagnose-service.ts'
 import { sidecarStartCommand } from './diagnose-sidecar.ts'
 import { diagnoseOutboundCaller, diagnoseTunnel } from './diagnose-tunnel.ts'
-import { type CallFacts, fetchedValueOr, type GatewaysByDatacenter, type TargetFacts } from './facts.ts'
+import {
+  type CallFacts,
+  fetchedValueOr,
+  type GatewaysByDatacenter,
+  type PathFacts,
+  type TargetFacts,
+  type TargetHealthFacts,
+} from './facts.ts'
 import {
   brokenHop,
   type HopDiagnosis,
@@ -32,12 +39,12 @@ function isHealthy({ Checks }: CheckServiceNode, onlyPassing: boolean): boolean 
 }
 
 /** Returns the instances of a target that receive traffic. */
-export function healthyInstancesOf({ target, chosen }: TargetFacts): readonly CheckServiceNode[] {
+export function healthyInstancesOf({ target, chosen }: TargetHealthFacts): readonly CheckServiceNode[] {
   return fetchedValueOr(chosen, []).filter((instance) => isHealthy(instance, target.Subset.OnlyPassing))
 }
 
 /** Checks that a target has a healthy instance. */
-export function diagnoseTargetHealth(facts: TargetFacts): HopDiagnosis {
+export function diagnoseTargetHealth(facts: TargetHealthFacts): HopDiagnosis {
   const { target, chosen, service, ownResolverIn } = facts
   const { Service: name, Datacenter, ServiceSubset, Subset } = target
   const where = `${name} in ${Datacenter}`
@@ -115,17 +122,23 @@ function addressOf({ Node, Service }: CheckServiceNode, side: 'lan' | 'wan'): st
 const START_GATEWAY =
   'hanse connect proxy -gateway=mesh -register -expose-servers -address LAN-ADDRESS:8443 -wan-address WAN-ADDRESS:8443'
 
-/** Checks the mesh gateways on the path, as seen from both datacenters. */
-export function diagnoseMeshGateways(
-  facts: CallFacts,
-  { target, gateways: theirs }: TargetFacts,
+/** Checks the mesh gateways on the path of a call. */
+export function diagnoseMeshGateways(facts: CallFacts, end: TargetFacts): readonly HopDiagnosis[] {
+  const isByName = fetchedValueOr(facts.caller.meshEndpoints, []).some(
+    ({ Service }) => Service?.Proxy.Mode === 'transparent' && !findUpstream(Service, facts.question),
+  )
+  return diagnoseGatewayPath(facts, end, isByName)
+}
+
+/** Checks the mesh gateways on the path to a target, as seen from both datacenters. */
+export function diagnoseGatewayPath(
+  facts: PathFacts,
+  { target, gateways: theirs }: Pick<TargetFacts, 'target' | 'gateways'>,
+  isByName: boolean,
 ): readonly HopDiagnosis[] {
   const { datacenter } = facts.question
   const { Datacenter } = target
   if (Datacenter === datacenter || target.Peer !== '') return []
-  const isByName = fetchedValueOr(facts.caller.meshEndpoints, []).some(
-    ({ Service }) => Service?.Proxy.Mode === 'transparent' && !findUpstream(Service, facts.question),
-  )
   const mode = target.MeshGateway.Mode || (isByName ? IMPLICIT_UPSTREAM_GATEWAY_MODE : '')
   const { hops } = routeWithTunnels(datacenter, Datacenter, mode, facts.topology)
   if (hops.length === 0) {
@@ -152,12 +165,12 @@ export function diagnoseMeshGateways(
 }
 
 /** Returns the errors that the source's servers got when dialing gateways, by "host:port". */
-function deadGatewaysOf({ status }: CallFacts): Readonly<Record<string, string>> {
+function deadGatewaysOf({ status }: PathFacts): Readonly<Record<string, string>> {
   const all = fetchedValueOr(status, undefined)?.Datacenters.flatMap(({ Gateways }) => Gateways) ?? []
   return Object.fromEntries(all.filter(({ Healthy }) => !Healthy).map(({ Address, LastError }) => [Address, LastError]))
 }
 
-function startCommandOf({ topology, status }: CallFacts, datacenter: string): string {
+function startCommandOf({ topology, status }: PathFacts, datacenter: string): string {
   // Only the status knows an outbound-only datacenter that has no gateway.
   const role = fetchedValueOr(status, undefined)?.Datacenters.find(({ Name }) => Name === datacenter)?.Tunnel?.Role
   const envoy = 'hanse connect envoy -gateway=mesh -register -address LAN-ADDRESS:8443'
@@ -165,7 +178,7 @@ function startCommandOf({ topology, status }: CallFacts, datacenter: string): st
   return topology.hubs.includes(datacenter) ? `${envoy} -wan-address WAN-ADDRESS:8443 -accept-tunnels` : START_GATEWAY
 }
 
-function gatewayHop(facts: CallFacts, hop: GatewayHop, theirs: GatewaysByDatacenter): HopDiagnosis {
+function gatewayHop(facts: PathFacts, hop: GatewayHop, theirs: GatewaysByDatacenter): HopDiagnosis {
   const { question, gateways, topology } = facts
   const { datacenter } = question
   const { datacenter: of, isTunnel } = hop

@@ -3,7 +3,7 @@
  */
 import { listTunnels } from '#client'
 import { diagnoseFailedQuery } from './diagnose-service.ts'
-import type { CallFacts } from './facts.ts'
+import type { PathFacts } from './facts.ts'
 import {
   brokenHop,
   doubted,
@@ -16,7 +16,7 @@ import {
 } from './hop.ts'
 
 /** Checks the tunnel into the destination's datacenter, as its hub observes it. */
-export function diagnoseTunnel({ question, topology, hubStatus, gateways }: CallFacts, member: string): HopDiagnosis {
+export function diagnoseTunnel({ question, topology, hubStatus, gateways }: PathFacts, member: string): HopDiagnosis {
   const from = question.datacenter
   const hub = topology.hubFor(from)
   if (hub === undefined || hubStatus === undefined) {
@@ -76,7 +76,7 @@ export function diagnoseTunnel({ question, topology, hubStatus, gateways }: Call
  * Checks the agents through which an outbound-only caller dials. Its calls need no tunnel, but a tunnel takes the same
  * path to the hub.
  */
-export function diagnoseOutboundCaller({ question, topology, status }: CallFacts, to: string): readonly HopDiagnosis[] {
+export function diagnoseOutboundCaller({ question, topology, status }: PathFacts, to: string): readonly HopDiagnosis[] {
   const from = question.datacenter
   if (!topology.isOutboundOnly(from)) return []
   if (!('value' in status)) return [diagnoseFailedQuery('gateway', `the tunnel agents of ${from}`, status)]

@@ -194,3 +194,13 @@ export interface CallFacts {
   /** The federation as seen from the hub. Set only if a target is in an outbound-only datacenter. */
   readonly hubStatus: FetchResult<FederationStatus> | undefined
 }
+
+/** What decides whether the calls of a datacenter reach another one. */
+export interface PathFacts extends Pick<CallFacts, 'gateways' | 'topology' | 'status' | 'hubStatus'> {
+  readonly question: Pick<CallDiagnosisQuery, 'datacenter'>
+}
+
+/** What decides whether a target has an instance that receives calls. */
+export interface TargetHealthFacts extends Pick<TargetFacts, 'target' | 'chosen' | 'ownResolverIn'> {
+  readonly service: Omit<ServiceFacts, 'proxies'>
+}

@@ -25,6 +25,7 @@ import {
   type CallFacts,
   type FetchResult,
   fetchedValueOr,
+  type PathFacts,
   type ServiceFacts,
   type TargetFacts,
 } from './facts.ts'
@@ -149,6 +150,7 @@ export async function gatherCallFacts(
     /^(?:ingress|api)-gateway$/.test(Service?.Kind ?? ''),
   )
   const { allowsWithoutIntention } = client
+  const destinations = ways.flatMap(({ targets }) => targets.map(({ target }) => target.Datacenter))
   const known = { question, nowMs: clock.wallMs(), allowsWithoutIntention, caller, upstreamId, authority, chain }
   const upstream = { upstreamDatacenter: overrides.datacenter, ports, protocol, received, traffic: observed }
   return {
@@ -165,18 +167,15 @@ export async function gatherCallFacts(
     foreign,
     gateways,
     status,
-    ...(await tunnelFacts(client, { question, gateways, status, clusters: ways })),
+    ...(await tunnelFacts(client, { question, gateways, status }, destinations)),
   }
 }
 
-async function tunnelFacts(
+/** Gathers the facts about the tunnels that calls to the datacenters `destinations` may take. */
+export async function tunnelFacts(
   client: TroubleshootClient,
-  {
-    question: { datacenter },
-    gateways,
-    status,
-    clusters,
-  }: Pick<CallFacts, 'question' | 'gateways' | 'status' | 'clusters'>,
+  { question: { datacenter }, gateways, status }: Pick<PathFacts, 'question' | 'gateways' | 'status'>,
+  destinations: readonly string[],
 ): Promise<Pick<CallFacts, 'topology' | 'hubStatus'>> {
   const known = new Map(Object.entries(fetchedValueOr(gateways, {})))
   const topology = new TunnelTopology({
@@ -186,7 +185,6 @@ async function tunnelFacts(
     datacenters: () => [...known.keys()],
     gateways: (name) => known.get(name) ?? [],
   })
-  const destinations = clusters.flatMap(({ targets }) => targets.map(({ target }) => target.Datacenter))
   const usesTunnel = destinations.some((name) => name !== datacenter && topology.isOutboundOnly(name))
   const hub = usesTunnel ? topology.hubFor(datacenter) : undefined
   if (hub === undefined) return { topology, hubStatus: undefined }
@@ -249,19 +247,34 @@ async function settledProxies(client: TroubleshootClient, args: ProxiesRequest, 
   }
 }
 
-function instancesOf(client: TroubleshootClient, ServiceName: string, more: Partial<ServiceSpecificRequest>) {
+export function instancesOf(client: TroubleshootClient, ServiceName: string, more: Partial<ServiceSpecificRequest>) {
   const args = ServiceSpecificRequest.of({ ServiceName, ...more })
   return client.read(health.serviceNodes, args, ({ Nodes }) => Nodes ?? [])
 }
 
-const caRootsOf = (client: TroubleshootClient, Datacenter: string) =>
+export const caRootsOf = (client: TroubleshootClient, Datacenter: string) =>
   client.read(connectCa.roots, DCSpecificRequest.of({ Datacenter }), (roots) => roots)
 
-const gatewaysOf = (client: TroubleshootClient, Datacenter: string) =>
+export const gatewaysOf = (client: TroubleshootClient, Datacenter: string) =>
   client.read(
     federationState.listMeshGateways,
     DCSpecificRequest.of({ Datacenter }),
     ({ DatacenterNodes }) => DatacenterNodes ?? {},
+  )
+
+/** Reads the intentions that apply to a target in its datacenter. */
+export const intentionsOf = (client: TroubleshootClient, { Service, Datacenter }: DiscoveryTarget) =>
+  client.read(
+    intention.match,
+    IntentionQueryRequest.of({
+      Datacenter,
+      Match: {
+        Type: 'destination',
+        Entries: [{ Partition: '', Namespace: 'default', Name: Service }],
+        WithSamenessGroups: false,
+      },
+    }),
+    ({ Matches }) => (Matches?.[0] ?? []).flatMap((each) => each ?? []),
   )
 
 /** Gathers the facts about one service that a call may reach. */
@@ -283,18 +296,7 @@ export async function targetFacts(
         : instancesOf(client, Service, { Datacenter, Connect: true, Filter: Subset.Filter }),
       caRootsOf(client, Datacenter),
       gatewaysOf(client, Datacenter),
-      client.read(
-        intention.match,
-        IntentionQueryRequest.of({
-          Datacenter,
-          Match: {
-            Type: 'destination',
-            Entries: [{ Partition: '', Namespace: 'default', Name: Service }],
-            WithSamenessGroups: false,
-          },
-        }),
-        ({ Matches }) => (Matches?.[0] ?? []).flatMap((each) => each ?? []),
-      ),
+      intentionsOf(client, target),
       checkCall(client, question, target),
       allows(client, question, target, true),
       client.entry('service-intentions', Service, Datacenter),
@@ -334,9 +336,10 @@ export async function targetFacts(
   }
 }
 
-function checkCall(
+/** Asks the target's datacenter whether its intentions allow the source. */
+export function checkCall(
   client: TroubleshootClient,
-  { source, datacenter }: CallDiagnosisQuery,
+  { source, datacenter }: Pick<CallDiagnosisQuery, 'source' | 'datacenter'>,
   { Service, Datacenter }: Pick<DiscoveryTarget, 'Service' | 'Datacenter'>,
   AllowsRequests = false,
 ): Promise<FetchResult<IntentionCheckResponse>> {

@@ -47,3 +47,8 @@ export const endOfTarget = ({ Service, Datacenter, Peer }: DiscoveryTarget) => (
   Service,
   Datacenter: Peer === '' ? Datacenter : peerLocation(Peer),
 })
+
+/** Names a target in a sentence. */
+export function describeTarget({ Service, ServiceSubset, Datacenter, Peer }: DiscoveryTarget): string {
+  return `${Service}${ServiceSubset && ` (${ServiceSubset})`} in ${Peer === '' ? Datacenter : `peer "${Peer}"`}`
+}
