@@ -19,6 +19,7 @@ import {
 } from './facts.ts'
 import {
   brokenHop,
+  doubted,
   type HopDiagnosis,
   observed,
   pluralize,
@@ -152,9 +153,9 @@ export function diagnoseGatewayPath(
   // The choice among hubs depends on which is the primary, and only the status says that.
   if (!('value' in facts.status) && hops.some(({ isHub }) => isHub) && facts.topology.hubs.length > 1)
     return [diagnoseFailedQuery('gateway', `which hub leads to outbound-only ${Datacenter}`, facts.status)]
-  return hops.flatMap((hop) => {
+  const path = hops.flatMap((hop) => {
     const gateway = gatewayHop(facts, hop, fetchedValueOr(theirs, {}))
-    if (gateway.State !== 'works') return gateway
+    if (gateway.State !== 'works' && gateway.State !== 'warning') return gateway
     if (hop.isTunnel) {
       const tunnel = diagnoseTunnel(facts, Datacenter)
       // Without the tunnel, the published health of the gateways behind it may be outdated.
@@ -162,12 +163,26 @@ export function diagnoseGatewayPath(
     }
     return hop.datacenter === datacenter ? [gateway, ...diagnoseOutboundCaller(facts, Datacenter)] : gateway
   })
+  return [...path, ...failingHandshakes(facts, Datacenter)]
 }
 
-/** Returns the errors that the source's servers got when dialing gateways, by "host:port". */
-function deadGatewaysOf({ status }: PathFacts): Readonly<Record<string, string>> {
-  const all = fetchedValueOr(status, undefined)?.Datacenters.flatMap(({ Gateways }) => Gateways) ?? []
-  return Object.fromEntries(all.filter(({ Healthy }) => !Healthy).map(({ Address, LastError }) => [Address, LastError]))
+/** Reports a path on which every address accepts connections, but the servers' new ones do not arrive. */
+function failingHandshakes({ status }: PathFacts, datacenter: string): readonly HopDiagnosis[] {
+  const { RPC, Problems } = fetchedValueOr(status, undefined)?.Datacenters.find(({ Name }) => Name === datacenter) ?? {}
+  const problem = RPC?.OK ? Problems?.find(({ Code }) => Code === 'DATACENTER_SILENT') : undefined
+  if (!problem) return []
+  const hop = brokenHop('gateway', `new connections to ${datacenter} fail`, {
+    ...SEE_FEDERATION_STATUS,
+    Hint: problem.Hint,
+  })
+  return [doubted(observed(hop), "only the servers' connections were tried")]
+}
+
+/** Returns the errors of the source's servers' new connections to a datacenter's gateways, by "host:port". */
+function deadGatewaysOf({ status }: PathFacts, datacenter: string): Readonly<Record<string, string>> {
+  const all = fetchedValueOr(status, undefined)?.Datacenters.find(({ Name }) => Name === datacenter)?.Gateways ?? []
+  const dead = all.filter(({ Healthy, Unknown }) => !Healthy && !Unknown.includes('Healthy'))
+  return Object.fromEntries(dead.map(({ Address, LastError }) => [Address, LastError]))
 }
 
 function startCommandOf({ topology, status }: PathFacts, datacenter: string): string {
@@ -184,7 +199,7 @@ function gatewayHop(facts: PathFacts, hop: GatewayHop, theirs: GatewaysByDatacen
   const { datacenter: of, isTunnel } = hop
   // A gateway behind a tunnel has only its private address, which a gateway of another datacenter may have too.
   const side = isTunnel ? 'lan' : hop.side
-  const deadGateways = isTunnel ? {} : deadGatewaysOf(facts)
+  const deadGateways = isTunnel ? {} : deadGatewaysOf(facts, of)
   const Command = startCommandOf(facts, of)
   if (!('value' in gateways)) return diagnoseFailedQuery('gateway', `the mesh gateways of ${of}`, gateways)
   const known = isTunnel ? topology.gateways(of) : gatewaysToDial(hop, topology)
@@ -211,6 +226,11 @@ function gatewayHop(facts: PathFacts, hop: GatewayHop, theirs: GatewaysByDatacen
   if (reachable.length === 0 && first) {
     const text = `no mesh gateway of ${of} is reachable from ${datacenter}: ${deadGateways[addressOf(first, side)]}`
     return observed(brokenHop('gateway', text, SEE_FEDERATION_STATUS))
+  }
+  if (reachable.length < healthy.length) {
+    const closed = names(healthy.filter((gateway) => !reachable.includes(gateway)))
+    const text = `some mesh gateways of ${of} are not reachable from ${datacenter}: ${closed}`
+    return observed(warningHop('gateway', text, SEE_FEDERATION_STATUS))
   }
   return workingHop('gateway', `traffic goes through the mesh gateways of ${of}: ${names(reachable)}`)
 }

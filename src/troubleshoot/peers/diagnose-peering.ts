@@ -82,10 +82,21 @@ export function diagnosePeerTarget(status: Status, target: DiscoveryTarget, sour
   const local = target.MeshGateway.Mode === 'local' ? [diagnoseRelay(peering, source, datacenter)] : []
   const text = `the intentions of peer "${Peer}" cannot be seen from here`
   const Hint = `its operator can run: hanse troubleshoot call peer:NAME/${source} ${Service}, where NAME is the peer's name for this mesh`
-  const hops = [hop, ...local, ...importHops(findImport(status, target), target)]
+  const hops = [hop, ...local, ...importHops(findImport(status, target), target), ...addressHops(peering)]
   if (hops.some(({ State }) => State === 'broken')) return hops
   const allowed = unknownHop('intention', text, { Code: 'PEER_INTENTIONS', Hint })
   return [...hops, allowed]
+}
+
+/** Reports the peer's mesh gateways that accept no new connection, whatever health the peer announces. */
+function addressHops({ Name, Addresses }: PeeringStatus): readonly HopDiagnosis[] {
+  const gateways = Addresses.filter(({ Source }) => Source === 'gateway')
+  const closed = gateways.filter(({ Healthy, Unknown }) => !Healthy && !Unknown.includes('Healthy'))
+  const [first] = closed
+  if (!first) return []
+  const [hopOf, which] = closed.length === gateways.length ? [brokenHop, 'the'] : [warningHop, 'some']
+  const text = `new connections to ${which} mesh gateways of peer "${Name}" fail: ${first.LastError}`
+  return [observed(hopOf('gateway', text, SEE_FEDERATION_STATUS))]
 }
 
 function importHops(imported: ReturnType<typeof findImport>, { Peer, Service }: DiscoveryTarget): HopDiagnosis[] {
