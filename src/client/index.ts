@@ -13,6 +13,7 @@ export {
   readEffectiveEntry,
 } from './effective-entries.ts'
 export { clientError } from './errors.ts'
+export { FAILOVER_REPORT_RESOURCE, type FailoverReport, type FailoverTargetDiagnosis } from './failover-report.ts'
 export {
   type ClientResponse,
   type ClientTls,

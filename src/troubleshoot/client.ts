@@ -75,7 +75,7 @@ export class TroubleshootClient {
   ): Promise<FetchResult<T>> {
     return settle(async () => {
       const reply = await this.#endpoints.call(operation, args, this.#caller)
-      return { value: read(reply), isPartial: reply.ResultsFilteredByACLs || this.#hidesFrom(args.Datacenter) }
+      return { value: read(reply), isPartial: reply.ResultsFilteredByACLs || this.hidesFrom(args.Datacenter) }
     })
   }
 
@@ -118,7 +118,7 @@ export class TroubleshootClient {
 
   proxies(args: ProxiesRequest): Promise<FetchResult<ProxiesReply>> {
     return settle(async () => {
-      return { value: await this.#others.proxies(args, this.#caller), isPartial: this.#hidesFrom(args.Datacenter) }
+      return { value: await this.#others.proxies(args, this.#caller), isPartial: this.hidesFrom(args.Datacenter) }
     })
   }
 
@@ -128,7 +128,8 @@ export class TroubleshootClient {
     })
   }
 
-  #hidesFrom(datacenter: string): boolean {
+  /** Whether a datacenter may filter results for this user without saying so. */
+  hidesFrom(datacenter: string): boolean {
     return this.#isAnonymous || this.#endpoints.localTokenNote(this.#caller.token ?? '', datacenter) !== undefined
   }
 }

@@ -510,6 +510,7 @@ const ROWS: Readonly<Record<string, Row | Open>> = {
     path: 'payroll',
     shows: /instances of payroll/,
   },
+  'GET /v1/internal/troubleshoot/failover': { needs: [query('read')], shows: /prepared query payroll/ },
   'PUT /v1/internal/gateway-traffic': {
     needs: [on('service', 'mesh-gateway')('write')],
     body: { Service: 'mesh-gateway', Address: '10.0.0.1:8443' },

@@ -134,7 +134,8 @@ export async function putTeam(state: State): Promise<void> {
     tx.putFederationState(
       FederationState.of({ Datacenter: 'dc9', MeshGateways: [{ Node: node, Service: gateway, Checks: [] }] }),
     )
-    tx.putPreparedQuery(PreparedQuery.of({ ...link, Service: ServiceQuery.of({ Service: 'payroll' }) }))
+    const Failover = { NearestN: 0, Datacenters: ['dc9'], Targets: null }
+    tx.putPreparedQuery(PreparedQuery.of({ ...link, Service: ServiceQuery.of({ Service: 'payroll', Failover }) }))
     tx.putAclPolicy(ACLPolicy.of({ ...link, Rules: 'service "payroll" { policy = "write" }' }))
     tx.putAclRole(ACLRole.of({ ...link, Policies: [link] }))
     tx.putAclToken(ACLToken.of({ AccessorID: OWN_ID, SecretID: OWN_ID, Description: 'payroll', Policies: [link] }))

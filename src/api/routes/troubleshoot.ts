@@ -1,11 +1,12 @@
 /**
- * /v1/internal/troubleshoot: diagnoses a call between services, and explains a service's routing.
+ * /v1/internal/troubleshoot: diagnoses a call between services or the failovers, and explains a service's routing.
  * Results are filtered by ACLs.
  */
 
 import { FEDERATION_STATUS_RESOURCE, type FederationStatus } from '#client'
 import type { CallOptions } from '#endpoints'
 import {
+  checkFailovers,
   diagnoseCall,
   diagnoseCallFromPeer,
   explainChain,
@@ -26,6 +27,7 @@ export function troubleshootRoutes(context: RouteContext, agent: AgentBackend): 
   return [
     { pattern: '/v1/internal/troubleshoot/call', methods: { GET: callHandler(context, agent) } },
     { pattern: '/v1/internal/troubleshoot/chain/', methods: { GET: chainHandler(context, agent) } },
+    { pattern: '/v1/internal/troubleshoot/failover', methods: { GET: failoverHandler(context, agent) } },
   ]
 }
 
@@ -74,6 +76,15 @@ function chainHandler(context: RouteContext, agent: AgentBackend): RouteHandler 
       explainChain(await gatherChainFacts(await readerFor(context, agent, request), subject)),
       request.pretty,
     )
+  })
+}
+
+/** Checks every failover of a datacenter. */
+function failoverHandler(context: RouteContext, agent: AgentBackend): RouteHandler {
+  return uncachedHandler(async (request) => {
+    const datacenter = request.datacenter || context.endpoints.datacenter
+    const report = await checkFailovers(await readerFor(context, agent, request), datacenter, context.clock)
+    return jsonResponse(report, request.pretty)
   })
 }
 

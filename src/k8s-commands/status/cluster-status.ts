@@ -47,6 +47,7 @@ import { checkApiGatewayStatus } from './api-gateway-status.ts'
 import { checkAuditMode } from './audit-status.ts'
 import { checkEgressLabels } from './egress-status.ts'
 import { checkDnsProxy, describeExternalServers } from './external-status.ts'
+import { checkFailoverTargets } from './failover-checks.ts'
 import { kubernetesHintOf } from './federation-hints.ts'
 import { checkGatewayServices } from './gateway-status.ts'
 import { checkIntentions, SIDECAR_HINT } from './intention-checks.ts'
@@ -206,6 +207,7 @@ async function checkRelease(
     hasPods &&
       serviceNamingFromSettings(settings).isMigrating &&
       runOnPods('namespace migration', () => checkQualifiedNameMigration(connection)),
+    hasPods && runWithServers('failover', () => checkFailoverTargets(connection.client)),
     hasPods && run('NetworkPolicies', () => checkReleasePolicies(connection)),
     hasPods && runOnPods('pods in the mesh', () => checkMeshPods(connection, nowMs)),
     hasPods && customResources && runWithServers('intentions', () => checkIntentions(connection)),

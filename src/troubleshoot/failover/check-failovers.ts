@@ -1,0 +1,112 @@
+/**
+ * Says for each failover of a datacenter whether it would work now.
+ *
+ * A broken target has a `Doubt` unless a failover would make calls fail: those of the last hour, or those that could
+ * not be observed.
+ */
+import { type Clock, SECOND_MS } from '#base'
+import type { FailoverReport, FailoverTargetDiagnosis } from '#client'
+import { DCSpecificRequest, type DiscoveryTarget } from '#codec'
+import { preparedQuery } from '#endpoints'
+import type { TroubleshootClient } from '../client.ts'
+import { type FetchResult, fetchedValueOr } from '../facts.ts'
+import { brokenHop, doubted, type HopDiagnosis, type HopState, pluralize, workingHop } from '../hop.ts'
+import { describeTarget } from '../peers/peer-names.ts'
+import { StandbyDiagnoser } from './diagnose-standby.ts'
+import { type Failover, fetchRoutingEntries, findFailovers, hasFailover } from './find-failovers.ts'
+import { fetchObservedCalls, type ObservedCalls } from './observed-calls.ts'
+import { diagnoseQueryTargets, hasQueryFailover } from './query-failovers.ts'
+
+const CONCURRENT_FAILOVERS = 16
+/** No failover is begun after this, so that the report arrives within a client's default timeout. */
+const TIME_LIMIT_MS = 40 * SECOND_MS
+
+const WORST_FIRST: readonly HopState[] = ['broken', 'unknown', 'warning']
+
+/** Checks the failovers of the datacenter's service-resolvers and prepared queries. */
+export async function checkFailovers(
+  client: TroubleshootClient,
+  datacenter: string,
+  clock: Clock,
+): Promise<FailoverReport> {
+  const endMs = clock.nowMs() + TIME_LIMIT_MS
+  const [entries, queries] = await Promise.all([
+    fetchRoutingEntries(client, datacenter),
+    client.read(preparedQuery.list, DCSpecificRequest.of({ Datacenter: datacenter }), ({ Queries }) =>
+      (Queries ?? []).flatMap((query) => (query && hasQueryFailover(query) ? query : [])),
+    ),
+  ])
+  const Unchecked = [...unlisted('config entries', entries), ...unlisted('prepared queries', queries)]
+  const [routing, failing] = [fetchedValueOr(entries, []), fetchedValueOr(queries, [])]
+  if (!routing.some(hasFailover) && failing.length === 0) return { Targets: [], Unchecked }
+  const calls = await fetchObservedCalls(client, datacenter)
+  const { failovers, unread } = await findFailovers(client, datacenter, routing, calls)
+  const destinations = failovers.flatMap(({ standbys }) => standbys.map(({ Datacenter }) => Datacenter))
+  const diagnoser = await StandbyDiagnoser.for(client, datacenter, destinations)
+  const tasks = [
+    ...failovers.map((failover) => () => diagnoseFailover(failover, datacenter, diagnoser, calls)),
+    ...failing.map((query) => async () => {
+      const targets = await diagnoseQueryTargets(client, datacenter, query, diagnoser)
+      return conclude(`prepared query ${query.Name || query.ID}`, [...targets], '')
+    }),
+  ]
+  const results: (readonly FailoverTargetDiagnosis[])[] = []
+  const queue = tasks.entries()
+  const work = async () => {
+    for (const [at, task] of queue) {
+      results[at] = await task()
+      if (clock.nowMs() > endMs) return
+    }
+  }
+  await Promise.all(Array.from({ length: CONCURRENT_FAILOVERS }, work))
+  const left = tasks.length - results.length
+  const late = left > 0 ? [`${pluralize(left, 'failover')}: the check took over ${TIME_LIMIT_MS / SECOND_MS} s`] : []
+  return { Targets: results.flat(), Unchecked: [...Unchecked, ...unread, ...late] }
+}
+
+function unlisted(what: string, list: FetchResult<unknown>): readonly string[] {
+  if ('error' in list) return [`the ${what}: ${list.error.message}`]
+  return list.isPartial ? [`the ${what} that the token may not read`] : []
+}
+
+async function diagnoseFailover(
+  { primary, standbys, skipped }: Failover,
+  datacenter: string,
+  diagnoser: StandbyDiagnoser,
+  calls: ObservedCalls,
+): Promise<readonly FailoverTargetDiagnosis[]> {
+  const callers = calls.callersOf([primary, ...standbys])
+  const nameOf = (target: DiscoveryTarget) =>
+    target.Peer === '' && target.Service === primary.Service && target.ServiceSubset === primary.ServiceSubset
+      ? target.Datacenter
+      : describeTarget(target)
+  const targets: [string, readonly HopDiagnosis[]][] = []
+  for (const standby of standbys) targets.push([nameOf(standby), await diagnoser.diagnose(primary, standby, callers)])
+  for (const target of skipped) {
+    const text = `the mesh gateways of ${target.Datacenter} do not know the subset "${target.ServiceSubset}" of ${target.Service}`
+    targets.push([nameOf(target), [brokenHop('chain', text, { Hint: 'define the subset in that datacenter too' })]])
+  }
+  const isUnused = callers.names.length === 0 && callers.gap === ''
+  const { Service, ServiceSubset, Datacenter } = primary
+  const subject = `${Service}${ServiceSubset && ` (${ServiceSubset})`}${Datacenter === datacenter ? '' : ` in ${Datacenter}`}`
+  return conclude(subject, targets, isUnused ? `no call from ${datacenter} was observed in the last hour` : '')
+}
+
+/** Reduces each target's hops to the worst. @param targets - in failover order */
+function conclude(
+  Subject: string,
+  targets: readonly (readonly [string, readonly HopDiagnosis[]])[],
+  unusedDoubt: string,
+): readonly FailoverTargetDiagnosis[] {
+  const worst = targets.map(([Target, hops]) => {
+    const [Hop = workingHop('endpoints', 'the failover would work')] = WORST_FIRST.flatMap((state) =>
+      hops.filter(({ State }) => State === state),
+    )
+    return { Subject, Target, Hop }
+  })
+  // A proxy passes over a target that is down, but not over one that denies it.
+  const receiver = worst.find(({ Hop }) => Hop.State !== 'broken' || Hop.Name === 'intention')
+  const isCovered = receiver !== undefined && receiver.Hop.State !== 'broken'
+  const doubt = isCovered ? `the calls would go to ${receiver.Target}` : unusedDoubt
+  return worst.map((each) => ({ ...each, Hop: doubted(each.Hop, doubt) }))
+}
