@@ -18,7 +18,7 @@ const BY_FOLDER = {
     access actions broken caller-datacenters invited k8s-ui keys many namespaces overfull service-traffic services
     single-sign-on site traffic-graph`,
   'test/compat': `
-    accepted-entries all-pairs backups chaos dashboard envoy-dead-gateway envoy-deprecations
+    accepted-entries all-pairs backups chaos closed-address dashboard envoy-dead-gateway envoy-deprecations
     envoy-gateway-certificates envoy-gateway-moves envoy-gateway-protocols envoy-kept-connections
     envoy-load-balancer envoy-lost-token envoy-name-migration envoy-peer-callers envoy-rewrites
     envoy-service-returns envoy-settings envoy-shared-sidecar envoy-slow-readers envoy-termination

@@ -15,7 +15,7 @@ const timeTo = (operation: string): Metric => summary(`Time to ${operation}.`)
 export const METRIC_SECTIONS: Readonly<Record<string, MetricTable>> = {
   'Cluster peering': {
     'consul.peering.healthy': gauge(
-      '1 if the peering is active, otherwise 0. Absent until its token is used.',
+      '1 if the peering is active and no address is closed, otherwise 0. Absent until its token is used.',
       'peer_name',
       'peer_id',
     ),

@@ -8,9 +8,11 @@ import { ACLReplicationStatus } from '#codec'
 import type { AnyOperation, ConsulMemberDirectory, RpcEndpoints } from '#endpoints'
 import { RpcConnectionPool } from '#net'
 import { type FederationDependencies, type FederationOptions, isPrimary } from './dependencies.ts'
+import { AddressMonitor } from './gateways/address-monitor.ts'
 import { ConnectivityMonitor } from './gateways/connectivity.ts'
 import type { GatewayTrafficOperation } from './gateways/gateway-traffic.ts'
 import { createGatewayPushOperation } from './gateways/primary-gateways.ts'
+import { probedDestinations } from './gateways/probed-destinations.ts'
 import { FederationLeaderTasks } from './leader-tasks.ts'
 import { createStatePushOperation } from './peers/push-operation.ts'
 import { isCutOffFromPrimary, PushedStates } from './peers/pushed-states.ts'
@@ -47,6 +49,7 @@ export class Federation {
   readonly #pool: RpcConnectionPool
   readonly #membership: WanMembership
   readonly #connectivity: ConnectivityMonitor
+  readonly #addresses: AddressMonitor
   readonly #replicators: ReplicationManager
   readonly #pushedStates: PushedStates
   readonly #leaderTasks: FederationLeaderTasks
@@ -127,7 +130,11 @@ export class Federation {
       primaryLacks: (feature) => primaryLacks(options, this.router, feature),
     })
     setUpPromotion(this.trust, { replicators: this.#replicators, reachability: link.reachability, summaries })
-    this.statusOperation = createFederationStatusOperation(options.nodeName, () => this.#status.read(this.#endpoints))
+    const destinations = probedDestinations(options, { ...dependencies, router: this.router })
+    const addresses = new AddressMonitor({ destinations, clock, random: dependencies.random })
+    this.#addresses = addresses
+    const readStatus = () => this.#status.read(this.#endpoints)
+    this.statusOperation = createFederationStatusOperation(options.nodeName, readStatus, addresses)
     const components = {
       ...dependencies,
       router: this.router,
@@ -136,7 +143,7 @@ export class Federation {
       pushedStates,
     }
     this.#leaderTasks = new FederationLeaderTasks(options, components)
-    this.#status = new FederationStatusReporter(options, { ...components, identity: this.identity })
+    this.#status = new FederationStatusReporter(options, { ...components, identity: this.identity, addresses })
     this.trafficOperation = this.#status.trafficOperation
     this.consulMembers = this.#status.consulMembers
   }
@@ -231,6 +238,7 @@ export class Federation {
     if (wan && !link.direct) this.#stops.push(this.#membership.joinSecondaries(wan))
     if (wan) this.#stops.push(this.#membership.joinLocalServers(wan))
     this.#stops.push(this.#connectivity.watchGateways())
+    this.#stops.push(this.#addresses.start())
     this.#stops.push(this.#status.start())
     if (!this.isActive) this.#membership.restrict({ excluded: [], limited: [] })
     this.#stops.push(link.activation.whenActive(() => this.#startActive()))

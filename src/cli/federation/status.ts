@@ -88,16 +88,22 @@ function overview(status: FederationStatus): string {
   return formatColumns([['Datacenter', 'Role', 'State', 'Since', 'Gateways', 'Gossip', 'RPC', 'Replication'], ...rows])
 }
 
+const addressRows = (name: string, addresses: DatacenterStatus['Gateways']) =>
+  addresses.map(({ Address, Healthy, Source, LastError, Unknown }) => [
+    name,
+    Address,
+    ifKnown(Unknown, 'Healthy', Healthy ? 'healthy' : 'unhealthy'),
+    Source,
+    orNothing(LastError),
+  ])
+
+function peerAddresses({ Peerings }: FederationStatus): string {
+  const rows = (Peerings ?? []).flatMap(({ Name, Addresses }) => addressRows(Name, Addresses))
+  return rows.length === 0 ? '' : formatColumns([['Peer', 'Address', 'Health', 'Kind', 'Last Error'], ...rows])
+}
+
 function gateways({ Datacenters, DirectGossip }: FederationStatus): string {
-  const rows = Datacenters.flatMap(({ Name, Gateways }) =>
-    Gateways.map(({ Address, Healthy, Source, LastError, Unknown }) => [
-      Name,
-      Address,
-      ifKnown(Unknown, 'Healthy', Healthy ? 'healthy' : 'unhealthy'),
-      Source,
-      orNothing(LastError),
-    ]),
-  )
+  const rows = Datacenters.flatMap(({ Name, Gateways }) => addressRows(Name, Gateways))
   if (rows.length === 0 && DirectGossip) return ''
   if (rows.length === 0) return 'No mesh gateways are known.'
   return formatColumns([['Datacenter', 'Gateway', 'Health', 'Known From', 'Last Error'], ...rows])
@@ -237,6 +243,7 @@ As seen by ${status.Node} in ${status.Datacenter}`
     formatTunnels(status),
     replications(status),
     peerings(status),
+    peerAddresses(status),
     formatGatewayTrafficTable(status),
     certificates(status),
     runway(status),

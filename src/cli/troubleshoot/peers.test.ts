@@ -2,8 +2,10 @@
  * Tests how the status, `troubleshoot call`, `traffic` and `intention suggest` show cluster peers, on a real server.
  */
 import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { type AddressInfo, createServer } from 'node:net'
 import { test } from 'node:test'
-import { CheckServiceNode, HealthCheck, ImportedService, Peering, PeeringStream } from '#codec'
+import { CheckServiceNode, HealthCheck, ImportedService, Node, NodeService, Peering, PeeringStream } from '#codec'
 import { eventually } from '../../../test/support/eventually.ts'
 import { testServers } from '../../../test/support/servers.ts'
 import { terminalOf } from './testing/mesh-fixture.ts'
@@ -57,6 +59,19 @@ test("peers appear in the diagnostics, and a peer's service is never taken for a
   await says('troubleshoot call web far', /✗ intentions do not allow web to call far, .* the redirect to the peer/)
   await run('intention create web far')
   await says('troubleshoot call web far', /^[^✗]*the intentions of peer "east" cannot be seen[^✗]*$/)
+
+  const gateway = createServer().listen(0, '127.0.0.1')
+  context.after(() => gateway.close())
+  await once(gateway, 'listening')
+  const { port } = gateway.address() as AddressInfo
+  const Gateways = [
+    CheckServiceNode.of({ Node: Node.of(), Service: NodeService.of({ Address: '127.0.0.1', Port: port }) }),
+  ]
+  await state.write((tx) => tx.putImportedService(ImportedService.of({ PeeringID: 'p', Name: 'cache', Gateways })))
+  await eventually("the gateway of the peer's service has been probed", () =>
+    says('federation status', new RegExp(`\neast +127.0.0.1:${port} +healthy +gateway`)),
+  )
+  await state.write((tx) => tx.deleteImportedService('p', 'cache'))
 
   const SpiffeIDs = ['spiffe://east.consul/ns/default/dc/dc1/svc/other']
   await state.write((tx) =>

@@ -9,7 +9,7 @@
  */
 import type { Duplex } from 'node:stream'
 import { TLSSocket } from 'node:tls'
-import { environment, formatHostPort, type HostPort, type Random, shuffled } from '#base'
+import { environment, formatHostPort, type HostPort, type Random, shuffled, systemClock } from '#base'
 import { dialTls, isLocalLimitError, netError, proxyFor, type TlsIdentity } from '#net'
 import type { RemovedDatacenterBlocker } from '../wan/datacenter-gate.ts'
 import type { DirectServers } from '../wan/direct-servers.ts'
@@ -20,7 +20,7 @@ import { isConnectFailure, type ReachabilityTracker } from './reachability.ts'
 export const MAX_GATEWAYS_PER_DIAL = 4
 /** Timeout per gateway for the TCP and TLS handshakes. */
 export const DIAL_TIMEOUT_MS = 5_000
-/** ALPN protocol of the connection that probes a failed gateway. */
+/** ALPN protocol of the connection that probes a gateway. */
 const PING_ALPN = 'consul/rpc-multi'
 
 export interface RemoteServer {
@@ -75,6 +75,13 @@ interface DialerOptions {
   readonly outboundOnly?: boolean
 }
 
+/** Lets the server finish its side of the handshake, which it would otherwise log as failed. */
+function closeUnused(stream: Duplex): void {
+  const timer = systemClock.after(DIAL_TIMEOUT_MS, () => stream.destroy())
+  stream.once('close', () => timer.cancel())
+  stream.resume().end()
+}
+
 export class RemoteDialer {
   readonly #options: DialerOptions
   readonly #dependencies: DialerDependencies
@@ -95,6 +102,10 @@ export class RemoteDialer {
 
   get isDirect(): boolean {
     return this.#dependencies.direct !== undefined
+  }
+
+  get isOutboundOnly(): boolean {
+    return this.#options.outboundOnly ?? false
   }
 
   /** Returns the addresses to dial for a server, in order of preference: mesh gateways, or else server ports. */
@@ -182,12 +193,30 @@ export class RemoteDialer {
       try {
         const server = { datacenter, node: '*' }
         const stream = await this.#connect(server, { host, port, source }, { alpn: PING_ALPN, identity: own, signal })
-        stream.destroy()
+        closeUnused(stream)
         reachability.gatewaySucceeded(datacenter, address)
       } catch (error) {
         if (!signal.aborted && !isLocalLimitError(error)) reachability.gatewayFailed(datacenter, address, error)
       }
     }
+  }
+
+  /**
+   * Opens and closes a connection to a server, through a local gateway or without gateways. The result has no effect on
+   * the routing of calls.
+   * @param attempt - selects the local gateway
+   * @returns false if there is no such gateway, or no certificate yet
+   * @throws the errors of dialTls()
+   */
+  async handshake({ datacenter, node }: RemoteServer, attempt: number, signal: AbortSignal): Promise<boolean> {
+    const { locator, direct, identity } = this.#dependencies
+    const hops = direct ? direct.addresses(datacenter, node) : locator.local()
+    const hop = hops[attempt % hops.length]
+    const usesTls = direct?.formFor(datacenter, node, PING_ALPN) !== 'plaintext'
+    const own = usesTls ? identity() : undefined
+    if (!hop || (usesTls && !own)) return false
+    closeUnused(await this.#connect({ datacenter, node }, hop, { alpn: PING_ALPN, identity: own, signal }))
+    return true
   }
 
   async #connect(

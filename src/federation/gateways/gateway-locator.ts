@@ -39,8 +39,20 @@ export function usableGatewayAddresses(
   tag: 'lan' | 'wan',
   source: MeshGatewayAddress['source'],
 ): readonly MeshGatewayAddress[] {
+  return gatewayAddresses(
+    gateways?.filter(({ Service }) => carriesServers(Service)),
+    tag,
+    source,
+  )
+}
+
+function gatewayAddresses(
+  gateways: readonly CheckServiceNode[] | null | undefined,
+  tag: 'lan' | 'wan',
+  source: MeshGatewayAddress['source'],
+): readonly MeshGatewayAddress[] {
   return (gateways ?? []).flatMap(({ Node, Service, Checks }) => {
-    if (!Service || !carriesServers(Service) || Checks?.some(({ Status }) => Status === 'critical')) return []
+    if (!Service || Checks?.some(({ Status }) => Status === 'critical')) return []
     if (tag === 'wan' && tunnelRoleOf(Service) === 'outbound') return []
     const first = advertisedAddress(Service, tag, Node?.Address ?? '')
     const all = [first, ...(tag === 'wan' ? furtherGatewayAddresses(Service, tag) : [])]
@@ -63,6 +75,8 @@ function distinct(gateways: readonly MeshGatewayAddress[]): readonly MeshGateway
 export class GatewayLocator {
   readonly #options: GatewayLocatorOptions
   #states: ReadonlyMap<string, FederationState> = new Map()
+  /** Cached, because the status and the probes list the gateways of all datacenters every few seconds. */
+  readonly #addresses = new WeakMap<FederationState, Record<'forServers' | 'forCalls', readonly MeshGatewayAddress[]>>()
   #own: readonly CheckServiceNode[] = []
   #pushed: readonly MeshGatewayAddress[] = []
   #configured: GatewayLocatorOptions['configured']
@@ -117,13 +131,34 @@ export class GatewayLocator {
 
   /** The WAN addresses of another datacenter's gateways, unordered. */
   of(datacenter: string): readonly MeshGatewayAddress[] {
-    const known = usableGatewayAddresses(this.#states.get(datacenter)?.MeshGateways, 'wan', 'federation-state')
+    const known = this.#addressesOf(datacenter)?.forServers ?? []
     const configured = this.#configured.map((at): MeshGatewayAddress => ({ ...at, source: 'configured' }))
     const isPrimary = datacenter === this.#options.primaryDatacenter
     return withoutMissingFamily(
       isPrimary ? distinct([...this.#pushed, ...known, ...configured]) : known,
       ({ host }) => host,
     )
+  }
+
+  /** The WAN addresses that proxies and gateways dial for another datacenter, also those that carry no server traffic. */
+  published(datacenter: string): readonly MeshGatewayAddress[] {
+    return withoutMissingFamily(this.#addressesOf(datacenter)?.forCalls ?? [], ({ host }) => host)
+  }
+
+  /** All WAN addresses of another datacenter's gateways, each once. */
+  all(datacenter: string): readonly MeshGatewayAddress[] {
+    return distinct([...this.of(datacenter), ...this.published(datacenter)])
+  }
+
+  #addressesOf(datacenter: string) {
+    const state = this.#states.get(datacenter)
+    if (!state) return undefined
+    const addresses = this.#addresses.get(state) ?? {
+      forServers: usableGatewayAddresses(state.MeshGateways, 'wan', 'federation-state'),
+      forCalls: distinct(gatewayAddresses(state.MeshGateways, 'wan', 'federation-state')),
+    }
+    this.#addresses.set(state, addresses)
+    return addresses
   }
 
   /**

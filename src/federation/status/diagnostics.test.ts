@@ -3,9 +3,10 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ManualClock, Metrics, silentLogger } from '#base'
+import { ManualClock, Metrics, seededRandom, silentLogger } from '#base'
 import { State } from '#state'
 import { openMemoryStore } from '#store'
+import { AddressMonitor } from '../gateways/address-monitor.ts'
 import { FederationDiagnostics, type FederationDiagnosticsDependencies } from './diagnostics.ts'
 import { FederationGauges } from './gauges.ts'
 
@@ -28,7 +29,8 @@ async function serverIn(datacenter: string, fakes: object = {}) {
     wan: { members: () => members },
     router: { datacenters: () => ['dc1', 'dc2'].filter((each) => each !== datacenter), servers: () => [{}] },
     activation: { isActive: true },
-    locator: { local: none, of: none },
+    locator: { local: none, all: none, published: none },
+    addresses: new AddressMonitor({ destinations: none, clock: shared.clock, random: seededRandom(1) }),
     reachability: { path: () => undefined, silentMs: () => Number.POSITIVE_INFINITY },
     consulMembers: { list: none },
     certificates: none,
@@ -61,7 +63,7 @@ test('the primary names -outbound-only for a secondary that has sent its gateway
     const failure = { lastErrorCode: 'DIAL_TIMEOUT', lastError: 'timed out', lastGateway: '192.0.2.2:443' }
     const path = () => ({ ...failure, reachable: false, sinceWallMs: 0, lastSuccessMs })
     const { diagnostics } = await serverIn('dc1', {
-      locator: { local: none, of: () => gateways },
+      locator: { local: none, of: () => gateways, all: () => gateways, published: none },
       reachability: {
         path,
         silentMs: () => Number.POSITIVE_INFINITY,

@@ -7,7 +7,9 @@ import { BoundedMap, type Clock, formatHostPort, type Logger, type Metrics } fro
 import type { CertificateExpiry } from '#ca'
 import type { TunnelObservation } from '#client'
 import { type ConfigMismatchEvent, type GossipPool, type Member, MISMATCH_REPORT_INTERVAL_MS } from '#gossip'
+import type { AddressMonitor } from '../gateways/address-monitor.ts'
 import type { GatewayLocator, MeshGatewayAddress } from '../gateways/gateway-locator.ts'
+import { gatewaysKey, serversKey } from '../gateways/probed-destinations.ts'
 import type { DatacenterReachability, ReachabilityTracker } from '../gateways/reachability.ts'
 import { ReplicationDiagnostics, type ReplicationDiagnosticsDependencies } from '../replication/replication-problems.ts'
 import { PLACEHOLDER_PRIMARY_NAME } from '../trust/join/invitation.ts'
@@ -24,6 +26,7 @@ import {
   findOlderConsulProblems,
 } from './callers.ts'
 import { findCertificateExpiryProblems, toCertificateStatus } from './certificates.ts'
+import { diagnoseClosedGateway, diagnoseFailingHandshakes } from './closed-addresses.ts'
 import { readExpectedDatacenters } from './expected-datacenters.ts'
 import { FederationGauges } from './gauges.ts'
 import { readLocalGatewayStatuses } from './local-gateways.ts'
@@ -100,6 +103,7 @@ export interface FederationDiagnosticsDependencies extends ReplicationDiagnostic
   readonly direct: DirectServers | undefined
   readonly locator: GatewayLocator
   readonly reachability: ReachabilityTracker
+  readonly addresses: AddressMonitor
   /** Returns the certificates to report in the federation status, earliest expiry first. */
   readonly certificates: () => readonly CertificateExpiry[]
   /** Returns the problems of the server's other components, such as late backups. */
@@ -310,7 +314,7 @@ export class FederationDiagnostics {
     const gateways =
       local && direct
         ? stored.readUntracked(readLocalGatewayStatuses)
-        : (local ? locator.local() : locator.of(name)).map((gateway) => this.#gateway(name, gateway))
+        : (local ? locator.local() : locator.all(name)).map((gateway) => this.#gateway(name, gateway))
     const rpcOk = local || (path?.reachable ?? false)
     const silentMs = reachability.silentMs(name)
     const failure = path && !path.reachable ? this.#fitted(this.#failure(name, path), name) : undefined
@@ -322,7 +326,9 @@ export class FederationDiagnostics {
     const types = Object.values(copies ?? {})
     const unreplicated = types.filter(({ LastSuccess }) => LastSuccess === '')
     const isLagUnknown = copies !== null && (types.length === 0 || unreplicated.length > 0)
+    const closed = rpcOk ? this.#newConnectionProblems(name) : []
     const hasFault =
+      closed.length > 0 ||
       gossip.Failed > 0 ||
       gossip.Alive === 0 ||
       copying.length > 0 ||
@@ -348,11 +354,26 @@ export class FederationDiagnostics {
       Unknown: [...(isUntried ? ['RPC'] : []), ...(isLagUnknown ? ['Replication'] : [])],
       Problems: [
         ...(failure ? [failure] : this.#unknownDatacenterProblems(name, known, path !== undefined)),
+        ...closed,
         ...(local ? [] : this.#accessControl(name)),
         ...(rpcOk || isUntried ? this.#deadServers(name) : []),
         ...copying,
       ],
     }
+  }
+
+  /** Reports the closed addresses that calls use. Failing handshakes follow from those, or else have their own cause. */
+  #newConnectionProblems(name: string): readonly FederationProblem[] {
+    const { locator, addresses, direct } = this.#dependencies
+    const used = name === this.#options.datacenter ? locator.local() : locator.published(name)
+    const closed = used.flatMap(({ host, port }) => {
+      const address = formatHostPort(host, port)
+      const health = addresses.health(gatewaysKey(name), address)
+      return health.state === 'closed' ? [diagnoseClosedGateway(name, address, health.failure.error)] : []
+    })
+    const failure = addresses.handshakeFailure(direct ? serversKey(name) : gatewaysKey(name))
+    if (!failure || (closed.length > 0 && !direct)) return closed
+    return [...closed, diagnoseFailingHandshakes(name, failure, { ...this.#options, isDirect: direct !== undefined })]
   }
 
   #fitted(problem: FederationProblem, peer: string | undefined): FederationProblem {
@@ -424,16 +445,20 @@ export class FederationDiagnostics {
 
   /** Returns a gateway's status. A local gateway only has to respond; a remote one must also route to a server. */
   #gateway(datacenter: string, gateway: MeshGatewayAddress): GatewayConnectionStatus {
-    const { reachability, isStateCurrent } = this.#dependencies
+    const { reachability, addresses, isStateCurrent } = this.#dependencies
     const address = formatHostPort(gateway.host, gateway.port)
     const route = gateway.source === 'local' ? undefined : reachability.route(datacenter, address)
-    const error = reachability.gateway(address)?.error ?? route?.error ?? ''
+    const probed = addresses.health(gatewaysKey(datacenter), address)
+    const closed = probed.state === 'closed' ? probed.failure : undefined
+    const error = closed?.error ?? reachability.gateway(address)?.error ?? route?.error ?? ''
     // The health that a datacenter has published, like an earlier dial, counts only while that datacenter responds.
     // It may respond through another gateway, so its federation state must be current too.
     const isCurrent = reachability.path(datacenter)?.reachable && isStateCurrent(datacenter)
     const isVouched = isCurrent && (gateway.source !== 'configured' || route?.answered)
-    const Unknown = error !== '' || gateway.source === 'local' || isVouched ? [] : ['Healthy']
-    return { Address: address, Healthy: error === '', Source: gateway.source, LastError: error, Unknown }
+    const Healthy = error === '' && probed.state === 'healthy' && (gateway.source === 'local' || isVouched === true)
+    const Unknown = Healthy || error !== '' ? [] : ['Healthy']
+    const LastError = error || (probed.failure?.error ?? '')
+    return { Address: address, Healthy, Source: gateway.source, LastError, Unknown }
   }
 
   #gossip(name: string): DatacenterStatus['Gossip'] {
@@ -466,8 +491,9 @@ export class FederationDiagnostics {
       isDegraded: this.degraded() !== undefined,
       isPrimaryReplaced: this.#dependencies.identity.unacceptedPrimary !== undefined,
     })
-    this.#dependencies.state.read((tx) => this.#gauges.addPeerings(tx, this.#dependencies.clock.wallMs()))
-    const now = this.#dependencies.clock.nowMs()
+    const { state, clock, addresses } = this.#dependencies
+    state.read((tx) => this.#gauges.addPeerings(tx, clock.wallMs(), addresses))
+    const now = clock.nowMs()
     const lasting = status.Datacenters.filter(({ Name }) => this.#sinceMs(Name) >= LOG_AFTER_MS).flatMap(
       ({ Name, Problems }) =>
         Problems.map((problem) => ({ problem, level: this.#isJoining(Name, problem) ? 'info' : 'error' }) as const),

@@ -6,6 +6,8 @@ import type { Metrics } from '#base'
 import { servicesExportedTo } from '#endpoints'
 import { peeringStateOf } from '#mesh'
 import type { ReadTx } from '#state'
+import type { AddressMonitor } from '../gateways/address-monitor.ts'
+import { peerKey } from '../gateways/probed-destinations.ts'
 import type { FederationView } from './status.ts'
 
 /** What only a secondary reports. */
@@ -29,13 +31,14 @@ export class FederationGauges {
   }
 
   /** Adds the gauges of the peerings, until the next `publish()`. */
-  addPeerings(tx: ReadTx, nowMs: number): void {
+  addPeerings(tx: ReadTx, nowMs: number, addresses: AddressMonitor): void {
     const gauge = this.#gauge
     for (const peering of tx.peerings.all()) {
       const stream = tx.peerings.streamOf(peering.ID)
       const state = peeringStateOf(peering, stream, nowMs)
       const labels = { peer_name: peering.Name, peer_id: peering.ID }
-      if (state !== 'PENDING') gauge('consul.peering.healthy', Number(state === 'ACTIVE'), labels)
+      const isHealthy = state === 'ACTIVE' && !addresses.hasClosedAddress(peerKey(peering))
+      if (state !== 'PENDING') gauge('consul.peering.healthy', Number(isHealthy), labels)
       if (state === 'TERMINATED') continue
       gauge('consul.peering.exported_services', servicesExportedTo(tx, peering.Name).length, labels)
       gauge('hanse.peering.imported_services', tx.importedServices.ofPeer(peering.Name).length, labels)

@@ -3,10 +3,13 @@
  */
 import { SECOND_MS } from '#base'
 import type { PeeringStatus } from '#client'
-import type { CheckServiceNode, UncallableExport } from '#codec'
+import type { CheckServiceNode, Peering, UncallableExport } from '#codec'
 import { listLocalMeshGateways, readIgnoredGatewayModes, readUncallableExports, servicesExportedTo } from '#endpoints'
 import { isRedirectedImport, peeringStateOf, relaysToPeer } from '#mesh'
 import type { ReadTx } from '#state'
+import type { AddressMonitor } from '../gateways/address-monitor.ts'
+import { peerKey, readPeerAddresses } from '../gateways/probed-destinations.ts'
+import { CLOSED_ADDRESS_HINT } from './closed-addresses.ts'
 import type { FederationProblem } from './status.ts'
 
 const MAX_NAMES = 3
@@ -23,6 +26,14 @@ function describeUncallable(peer: string, exports: readonly UncallableExport[]):
   })
 }
 
+function readAddressStatuses(tx: ReadTx, peering: Peering, addresses: AddressMonitor): PeeringStatus['Addresses'] {
+  return [...readPeerAddresses(tx, peering)].map(([Address, { source }]) => {
+    const { state, failure } = addresses.health(peerKey(peering), Address)
+    const Unknown = state === 'unknown' ? ['Healthy'] : []
+    return { Address, Healthy: state === 'healthy', Source: source, LastError: failure?.error ?? '', Unknown }
+  })
+}
+
 /**
  * Returns the status of each peering, by name.
  * @param refusing - the keys of the sidecars that admit no peer
@@ -31,6 +42,7 @@ export function readPeeringStatuses(
   tx: ReadTx,
   nowMs: number,
   refusing: ReadonlySet<string>,
+  addresses: AddressMonitor,
 ): readonly PeeringStatus[] {
   return tx.peerings
     .all()
@@ -60,7 +72,7 @@ export function readPeeringStatuses(
         Exports: peering.IsTerminated ? [] : servicesExportedTo(tx, peering.Name),
         LocalGateways: countHealthy(listLocalMeshGateways(tx)),
         HasRelay: relaysToPeer(peering),
-        Addresses: [],
+        Addresses: readAddressStatuses(tx, peering, addresses),
         UncallableExports,
         Warnings: peering.IsTerminated
           ? []
@@ -87,6 +99,15 @@ export function findPeeringProblems(peering: PeeringStatus): readonly Federation
       Hint: "check that both meshes have a leader, and that the dialer's servers reach the acceptor's servers or mesh gateways. If the acceptor's addresses or secrets are lost, generate a new token there, and establish the peering with it",
     })
   }
+  const closed = peering.Addresses.filter(({ Healthy, Unknown }) => !Healthy && Unknown.length === 0)
+  for (const { Address, Source, LastError: error } of State === 'ACTIVE' ? closed : [])
+    problems.push({
+      Code: 'PEERING_ADDRESS_CLOSED',
+      Peer: Name,
+      Address,
+      Message: `New connections to a ${Source === 'gateway' ? 'mesh gateway' : 'server address'} of peer "${Name}" fail, although its stream is open: ${error}`,
+      Hint: `with the peer's operator, ${CLOSED_ADDRESS_HINT}`,
+    })
   if (Exports.length > 0 && LocalGateways === 0)
     problems.push({
       Code: 'PEERING_GATEWAY_MISSING',

@@ -7,6 +7,7 @@ import { problemDataOf, FederationStatus as StatusReply } from '#client'
 import { DCSpecificRequest } from '#codec'
 import { type CallOperation, traffic } from '#endpoints'
 import { federationError } from '../errors.ts'
+import type { AddressMonitor } from '../gateways/address-monitor.ts'
 import { findPeeringProblems, readPeeringStatuses } from './peerings.ts'
 import { describeReachedLimits } from './reached-limits.ts'
 import type { FederationProblem, FederationStatus } from './status.ts'
@@ -21,6 +22,7 @@ export type FederationStatusOperation = CallOperation<DCSpecificRequest, StatusR
 export function createFederationStatusOperation(
   node: string,
   status: () => Promise<FederationStatus>,
+  addresses: AddressMonitor,
 ): FederationStatusOperation {
   return {
     name: 'Hanse.FederationStatus',
@@ -32,7 +34,7 @@ export function createFederationStatusOperation(
     run: async (context, { Token }) => {
       const [view, reached] = await Promise.all([status(), traffic.collectReachedLimits(context, Token)])
       const refusing = context.ports.proxies?.refusingPeers?.() ?? new Set<string>()
-      const peerings = context.state.read((tx) => readPeeringStatuses(tx, context.wallMs(), refusing)).value
+      const peerings = context.state.read((tx) => readPeeringStatuses(tx, context.wallMs(), refusing, addresses)).value
       const shown = context.permissions.allows.peeringRead() ? peerings : []
       return {
         ...toStatusReply({ ...view, Problems: [...view.Problems, ...shown.flatMap(findPeeringProblems)] }),

@@ -4,6 +4,7 @@
 
 import type { AnyOperation, ConsulMemberDirectory, RpcEndpoints } from '#endpoints'
 import { type FederationDependencies, type FederationOptions, isPrimary } from '../dependencies.ts'
+import type { AddressMonitor } from '../gateways/address-monitor.ts'
 import { createGatewayTrafficOperation, type GatewayTrafficOperation } from '../gateways/gateway-traffic.ts'
 import { isCutOffFromPrimary, type PushedStates, STATE_REPLICATION } from '../peers/pushed-states.ts'
 import type { PrimaryIdentityGuard } from '../replication/primary-identity.ts'
@@ -31,6 +32,7 @@ interface StatusReporterDependencies extends FederationDependencies {
   readonly pushedStates: PushedStates
   readonly identity: PrimaryIdentityGuard
   readonly trust: TrustRuntime
+  readonly addresses: AddressMonitor
 }
 
 export class FederationStatusReporter {
@@ -117,7 +119,7 @@ export class FederationStatusReporter {
   /** Returns this server's federation status. In a secondary, first fetches the replication status from the leader. */
   async read(endpoints: RpcEndpoints | undefined): Promise<FederationStatus> {
     const { link, replicators, trust } = this.#dependencies
-    await this.#dependencies.refreshServerProblems?.()
+    await Promise.all([this.#dependencies.refreshServerProblems?.(), this.#dependencies.addresses.probeNew()])
     if (!isPrimary(this.#options) && link.activation.isActive && endpoints)
       await replicators.fetchLeaderStatus(endpoints)
     const { Tunnels, ...history } = endpoints ? await this.#history.fetchFromLeader(endpoints) : this.#history.own

@@ -33,7 +33,7 @@ export interface FederationProblem extends ProblemData {
   readonly EndsWith?: string
 }
 
-/** A datacenter's mesh gateway, and the result of the last connection to it. */
+/** A datacenter's mesh gateway, and whether a new connection to it has succeeded lately. */
 export interface GatewayConnectionStatus extends PartlyObserved {
   readonly Address: string
   readonly Healthy: boolean

@@ -109,7 +109,7 @@ export function withTunnelPath(
   { members, hubs }: TunnelPlan,
 ): FederationProblem {
   const { Code, Message, Address = '' } = problem
-  if (!['DATACENTER_SILENT', 'GATEWAY_WRONG', 'GATEWAY_UNREACHABLE'].includes(Code)) return problem
+  if (RPC.OK || !['DATACENTER_SILENT', 'GATEWAY_WRONG', 'GATEWAY_UNREACHABLE'].includes(Code)) return problem
   const isToMember = members.includes(Name)
   if (!isToMember && (Primary || !members.includes(own))) return problem
   // Servers dial secondaries only through the local gateways.
