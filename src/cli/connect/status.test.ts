@@ -75,6 +75,20 @@ test('every server reports an Envoy NACK, and an unresponsive server is named', 
     /^web cannot call api: Envoy "web-sidecar-proxy" on node s1 rejected its listeners "api:127.0.0.1:9191" \(NACK\): Error.*in use\n/,
   )
 
+  // The server leaves this setting out, so Envoy never sees it.
+  for (const body of [
+    { Kind: 'mesh', AllowEnablingPermissiveMutualTLS: true },
+    { Kind: 'service-defaults', Name: 'web', MutualTLSMode: 'permissive' },
+  ])
+    await s1.client.expect('PUT', '/v1/config', { body })
+  const omission = /on node s1 lacks part of its configuration: not supported: MutualTLSMode permissive/
+  await eventually('the omission is not blamed on Envoy', async () => {
+    assert.match((await run('connect status -service web')).stdout, omission)
+    const { stdout } = await run('troubleshoot call web api')
+    assert.match(stdout, omission)
+    assert.doesNotMatch(stdout, /not affected/)
+  })
+
   await s2.agent.shutdown()
   await eventually('the other server is named', async () => {
     const { status, stdout } = await run('connect status')
