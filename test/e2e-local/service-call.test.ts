@@ -107,6 +107,9 @@ test('web in dc1 calls api in dc2 through both gateways', async () => {
   await eventually('the call succeeds', async () => assert.equal(await call('hello'), 'hello'), CALLED)
   const large = 'x'.repeat(1 << 20)
   assert.equal(await call(large), large)
+  // On loopback, a direct call would succeed too.
+  const chain = await dc1.client.json('GET', '/v1/discovery-chain/api', { query: { 'compile-dc': 'dc2' } })
+  assert.match(JSON.stringify(chain), /"MeshGateway":\{"Mode":"local"\}/)
 })
 
 test('a deny intention blocks calls, including on a keep-alive connection, until an intention allows them', async () => {
