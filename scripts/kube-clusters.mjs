@@ -84,6 +84,7 @@ export const OF_NO_CLUSTER = kubeTests(
   'namespace-values',
   'traffic-values',
   'tunnel-values',
+  'kept-image-values',
   'member-values',
   'workload-values',
   'network-policy-values',

@@ -416,6 +416,9 @@ meshGateway:
   replicas: 2
   # Proxy implementation: Envoy or BuiltIn.
   proxy: Envoy
+  # Hanse image of the init container. By default, an upgrade keeps the running one, and so the pods, unless something else about them changes.
+  # With Argo CD, set it for the same effect. Ignored if its version starts gateways differently. (type: string)
+  initImage: null
   # Seconds that a replaced gateway may wait for open connections, from 55 to 86400. Defaults to 86400. With a host port or an image
   # without bash, it defaults to less than a minute, and also delays a node's drain. (type: integer)
   drainSeconds: null

@@ -147,6 +147,31 @@ test('upgrade refuses to turn a switch off by omission', async () => {
   assert.equal((await values()).global.defaults, '0.6')
 })
 
+test('upgrade says which gateways get new pods, and which pods are still draining', async () => {
+  const gateways = 'meshGateway.enabled=true,ingressGateways.enabled=true'
+  const release = `global.name=consul,global.defaults=0.6,global.image=${OTHER}:${HANSE_VERSION}`
+  await helm(CHART, '--reuse-values', `--set=${release},${gateways}`)
+  const mesh = async () => JSON.parse(await kubectl('get deployment consul-mesh-gateway --output=json')).spec.template
+  const template = await mesh()
+  assertExits(
+    0,
+    upgrade('-dry-run -set meshGateway.resources.requests.cpu=61m'),
+    /^ok +gateways: .*ingress-gateway" keeps its pods\nWARNING +gateways: .*mesh-gateway" gets new pods: .*between clusters/m,
+  )
+
+  // No kubelet ends a pod that has a node.
+  const metadata = { ...template.metadata, name: 'old-gateway' }
+  const pod = { apiVersion: 'v1', kind: 'Pod', metadata, spec: { ...template.spec, nodeName: 'a' } }
+  await tools.kubectl(['create', '--filename=-'], { input: JSON.stringify(pod) })
+  await kubectl('delete pod old-gateway --wait=false')
+  assertExits(
+    0,
+    upgrade(`-set global.image=${OTHER}:next -timeout 0s`),
+    /mesh-gateway" keeps its pods\nWARNING +gateways: .*ingress-gateway" gets new pods[\s\S]*old-gateway is still draining/,
+  )
+  assert.deepEqual(await mesh(), template)
+})
+
 /** Installs the previous chart without any protection, and without the cluster-wide objects that "consul" owns. */
 async function installUnprotected(namespace: string, chart: string) {
   const here = new ClusterTools({ context: 'dc1', namespace, signal: tools.signal })

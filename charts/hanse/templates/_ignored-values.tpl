@@ -16,6 +16,7 @@ A line has a value's name and the reason, but never the value, which may be a se
 {{- end }}
 {{- if and $global.openshift.enabled (not (include "hanse.onOpenShift" .)) }}{{- $lines = append $lines "global.openshift.enabled: the cluster has no API security.openshift.io/v1" }}{{- end }}
 {{- if and $global.peering.enabled (not (include "hanse.hasPeering" .)) }}{{- $lines = append $lines "global.peering.enabled: requires meshGateway.enabled and controller.enabled" }}{{- end }}
+{{- with include "hanse.initImageObstacle" . }}{{- $lines = append $lines (print "meshGateway.initImage: " .) }}{{- end }}
 {{- $lines = concat $lines (include "hanse.catalogSyncValues" . | fromJson).ignored }}
 {{- if and .Values.ingressGateways.enabled (not .Values.ingressGateways.gateways) }}{{- $lines = append $lines "ingressGateways.enabled: ingressGateways.gateways is empty" }}{{- end }}
 {{- if and .Values.terminatingGateways.enabled (not .Values.terminatingGateways.gateways) }}{{- $lines = append $lines "terminatingGateways.enabled: terminatingGateways.gateways is empty" }}{{- end }}

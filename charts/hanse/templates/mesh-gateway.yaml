@@ -1,5 +1,9 @@
 {{- include "hanse.normalizeValues" . }}
 {{- if .Values.meshGateway.enabled }}
+{{- include "hanse.withKeptImage" (list . (include "hanse.meshGateway" .)) }}
+{{- end }}
+
+{{- define "hanse.meshGateway" }}
 {{- $name := include "hanse.name" . }}
 {{- $global := .Values.global }}
 {{- $gateway := .Values.meshGateway }}
