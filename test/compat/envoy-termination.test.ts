@@ -398,7 +398,7 @@ describe('a replaced mesh gateway', { concurrency: true }, () => {
     for (const { connection } of [withdrawn, limited, unmarked]) assert.equal(connection.destroyed, false)
   })
 
-  longTest('drains as usual after a minute without xDS', async () => {
+  longTest('drains as usual a minute after its deregistration has ended its xDS stream', async () => {
     const { admin } = await startWithConnection('orphaned')
     const hook = runGatewayHook(admin, WAITING_HOOK)
     await hook.outlasts(40)

@@ -15,11 +15,12 @@ import {
   type Timer,
 } from '#base'
 import { type EnvoyFeatures, meshError, type ProxyConfig, resolveEnvoyFeatures } from '#mesh'
-import { type GrpcCall, GrpcError } from '#net'
+import { GRPC_STATUS, type GrpcCall, GrpcError } from '#net'
 import type { ConfigProgress, ProxyConfigSnapshot, RegisteredProxyRef, TrustLedgerSession } from '#proxy-watch'
 import type { ServiceInstance } from '#state'
 import type { StreamRegistration } from '../connected-proxies.ts'
 import { TOKEN_METADATA_KEY } from '../login-metadata.ts'
+import { WAIT_MARKER_CLUSTER } from '../resources/gateways/wait-marker.ts'
 import { CONNECTION_REVOCATION_LISTENER } from '../revocation/health-checks.ts'
 import { LaneBudgetMonitor } from '../revocation/lanes/budget-monitor.ts'
 import { LaneLedger } from '../revocation/lanes/ledger.ts'
@@ -60,6 +61,7 @@ export class DeltaSession {
   readonly #hostAddresses: readonly string[] | undefined
   readonly #envoy: EnvoyFeatures
   readonly #presence: StreamRegistration
+  #isUnregistered = false
   readonly #progress: ConfigProgress
   readonly #memory: StreamMemoryTracker
   readonly #stream = new DeltaStream()
@@ -192,7 +194,14 @@ export class DeltaSession {
       this.#revocation.resumeFrom(request.initialVersions[CONNECTION_REVOCATION_LISTENER])
       if (this.#catchUp()) this.#rerender?.()
     }
+    this.#refuseUnregisteredGateway()
     this.wake()
+  }
+
+  /** A gateway that may wait for its connections takes an open stream as proof that it still gets updates. */
+  #refuseUnregisteredGateway(): void {
+    if (this.#isUnregistered && this.#stream.knownVersion('clusters', WAIT_MARKER_CLUSTER))
+      throw new GrpcError(GRPC_STATUS.unavailable, 'the gateway is not registered')
   }
 
   /**
@@ -411,9 +420,12 @@ export class DeltaSession {
           ? "the catalog lacks its agent's current registration"
           : errorMessageOf(error)
         if (!isUnknown) throw error
+        this.#isUnregistered = true
+        this.#refuseUnregisteredGateway()
         // A deregistered proxy gets no new roots, so a CA rotation must not wait for it.
         this.#trust?.end()
         await proxyConfigs.waitUntilRegistered(this.#name, signal)
+        this.#isUnregistered = false
         this.#trust?.end()
         this.#trust = undefined
       }
