@@ -265,6 +265,23 @@ test('among 2,000 proxies, those that need attention come first, and the instanc
   assert.deepEqual(federation.browser.errors, [])
 })
 
+test('the instance page tells a NACK from a setting that the server left out', async () => {
+  const hello = { ID: 'hello-dc1-sidecar-proxy', Service: 'hello-dc1', ServiceID: 'hello-dc1', Node: 'server-dc1' }
+  for (const [Names, notice] of [
+    [['public_listener'], 'rejected part of its configuration (NACK).'],
+    [[], 'lacks part of its configuration.'],
+  ] as const) {
+    const Refusals = [{ Kind: 'listeners', Names, Reason: 'not supported' }]
+    const reply = ProxiesReply.of({ Proxies: [ProxyStatus.of({ ...hello, State: 'rejecting', Refusals })] })
+    const page = await federation.open('/ui/dc1/settings')
+    await page.route('**/v1/internal/proxies?*', (route) => route.fulfill({ json: ProxiesReply.toJson(reply) }))
+    await follow(page, '/ui/dc1/proxies')
+    await page.getByRole('link', { name: 'hello-dc1', exact: true }).click()
+    await page.getByRole('alert').getByText(notice).waitFor()
+    await page.close()
+  }
+})
+
 test('hostile names are displayed literally on every page', async () => {
   for (const name of HOSTILE) await register(name)
   const page = await federation.open('/ui/dc1/services')

@@ -33,17 +33,25 @@ export function ProxyNotice({ datacenter, instance: { Node, Service } }: ProxyNo
 }
 
 function Rejections({ proxy: { ID, Refusals } }: { readonly proxy: ProxyStatus }) {
+  // A record without resource names is a setting that the server left out, which Envoy never saw.
+  const isNack = Refusals?.some(({ Names }) => Names?.length)
   return (
     <>
       <p role="alert">
         <strong>
-          Envoy <bdi>{ID}</bdi> rejected part of its configuration (NACK).
+          Envoy <bdi>{ID}</bdi>{' '}
+          {isNack ? 'rejected part of its configuration (NACK).' : 'lacks part of its configuration.'}
         </strong>{' '}
         It continues to run without that part.
       </p>
       {Refusals?.map(({ Kind, Names, Reason }) => (
         <p key={`${Kind} ${Names?.join(' ')} ${Reason}`}>
-          {Kind} <bdi>{Names?.join(', ')}</bdi>: <bdi>{Reason}</bdi>
+          {Names?.length ? (
+            <>
+              {Kind} <bdi>{Names.join(', ')}</bdi>:{' '}
+            </>
+          ) : null}
+          <bdi>{Reason}</bdi>
         </p>
       ))}
     </>
