@@ -30,7 +30,8 @@ export const peersThroughMeshGateways = (tx: ReadTx): boolean =>
 function addressesOf(instances: readonly CheckServiceNode[], side: 'lan' | 'wan'): readonly string[] {
   const all = instancesToEndpoints(instances, side, false)
   const usable = all.some(({ Healthy }) => Healthy) ? all.filter(({ Healthy }) => Healthy) : all
-  return [...new Set(usable.map(({ Address, Port }) => formatHostPort(Address, Port)))].sort().slice(0, MAX_ADDRESSES)
+  const addresses = usable.map(({ Address, Port }) => formatHostPort(Address, Port))
+  return addresses.sort().slice(0, MAX_ADDRESSES)
 }
 
 /** Returns the addresses that an acceptor announces: the WAN addresses of its mesh gateways, or of its server ports. */

@@ -66,6 +66,6 @@ function tunnelDatacenter(name: string, topology: TunnelTopology): TunnelDatacen
   return {
     Name: name.toLowerCase(),
     GatewayServices: [...new Set(services)].slice(0, MAX_GATEWAY_SERVICES),
-    Addresses: [...new Map(addresses.map((each) => [keyOf(each), each])).values()].slice(0, MAX_GATEWAY_ADDRESSES),
+    Addresses: addresses.slice(0, MAX_GATEWAY_ADDRESSES),
   }
 }
