@@ -269,6 +269,10 @@ export const ANNOTATIONS_SET_BY_HANSE: PlacedAnnotations = {
     'Server and controller pods',
     'A checksum of the configuration, so that a change restarts the pods.',
   ],
+  'hanse/init-image': [
+    'Mesh gateway pods',
+    "The init container's image. An upgrade [keeps it](upgrades.md#mesh-gateways-keep-running) while `hanse/template-checksum` stays the same.",
+  ],
   'hanse/unchecked-objects': [
     'The ConfigMap `consul-release`',
     'You set this one: the objects that `hanse k8s status` does not compare with the release, as `KIND/NAME,…`.',
