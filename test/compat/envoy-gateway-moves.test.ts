@@ -35,7 +35,9 @@ const upstreams = new Map<string, number>()
 async function datacenterAt(name: string, primaryGateways?: readonly string[]): Promise<Datacenter> {
   const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0] = await findFreePorts(6)
   const ports = { http, dns, server, serf_lan, serf_wan, grpc }
-  return bed.make({ name, ports, ...(primaryGateways ? { primaryGateways } : {}) })
+  // Only Envoy can be pointed at the test's name server. The servers' probes must not ask the machine's for NAME.
+  const serverPrefix = ['env', 'RES_OPTIONS=attempts:0']
+  return bed.make({ name, ports, serverPrefix, ...(primaryGateways ? { primaryGateways } : {}) })
 }
 
 async function start(datacenter: Datacenter, id: string, body: object): Promise<Envoy> {

@@ -84,10 +84,10 @@ async function call(identity: TlsIdentity, method: string, body: Buffer, native 
 }
 
 const gateways = (count: number) => {
-  const Service = (port: number) => ({
+  const Service = (number: number) => ({
     Kind: 'mesh-gateway',
-    Address: '192.0.2.1',
-    Port: port,
+    Address: `127.1.${number >> 8}.${number & 255}`,
+    Port: 1,
     Meta: { 'consul-wan-federation': '1' },
   })
   const MeshGateways = Array.from({ length: count }, (_, i) => ({ Node: {}, Service: Service(i + 1), Checks: [] }))

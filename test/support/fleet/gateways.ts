@@ -10,7 +10,8 @@ export const GATEWAY_NODE = 'gateways'
 /** Registers the instance `KIND-NUMBER` of the gateway that has the name of its kind. */
 export async function registerGateway({ name, client }: Datacenter, Kind: string, number: number, Status = 'passing') {
   const [ID, host] = [`${Kind}-${number}`, `${name.slice(-1)}${GATEWAY_KINDS.indexOf(Kind)}${number}`]
-  const forMesh = { Meta: INSTANCE_ROUTING_META, TaggedAddresses: { wan: { Address: `203.0.113.${host}`, Port: 443 } } }
+  // The other datacenter's servers probe this address.
+  const forMesh = { Meta: INSTANCE_ROUTING_META, TaggedAddresses: { wan: { Address: `127.0.113.${host}`, Port: 1 } } }
   const Service = {
     Kind,
     ID,
