@@ -9,6 +9,7 @@ export { readTunnelTopology } from './datacenter-gateways.ts'
 export type { InputIndexes } from './input-indexes.ts'
 export { readIssuerPolicy } from './issuer-policy.ts'
 export { isCallerRegistered } from './known-callers.ts'
+export { mayRelayTo, readNodeAddresses } from './peer-relays.ts'
 export {
   gatewaySubscriberId,
   type ProxyConfigOptions,

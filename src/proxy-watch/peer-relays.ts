@@ -24,15 +24,20 @@ const LOCAL_NAME = /^[^.]*\.?$|\.(?:\d+|0x[0-9a-f]*|localhost|local|svc|consul)\
 
 const normalized = (host: string) => withoutIPv4Mapping(canonicalHost(host))
 
-function mayRelayTo(host: string, own: ReadonlySet<string>, isOnLoopback: boolean): boolean {
+/** Whether a host that a peer announces lies outside this datacenter, as far as that is known. */
+export function mayRelayTo(host: string, own: ReadonlySet<string>, isOnLoopback: boolean): boolean {
   if (isLoopback(host)) return isOnLoopback
   if (own.has(normalized(host))) return false
   return isIP(host) === 0 ? !LOCAL_NAME.test(host) : !UNROUTABLE.check(host, isIP(host) === 6 ? 'ipv6' : 'ipv4')
 }
 
-/** Returns the addresses of the datacenter's nodes, or undefined if it needs no routes. */
+/** Returns the addresses of the datacenter's nodes, for mayRelayTo(). */
+export const readNodeAddresses = (tx: ReadTx): ReadonlySet<string> =>
+  new Set(tx.nodes.all().map(({ Address }) => normalized(Address)))
+
+/** Undefined if the datacenter needs no routes. */
 const readOwnAddresses = (tx: ReadTx): ReadonlySet<string> | undefined =>
-  tx.peerings.all().some(relaysToPeer) ? new Set(tx.nodes.all().map(({ Address }) => normalized(Address))) : undefined
+  tx.peerings.all().some(relaysToPeer) ? readNodeAddresses(tx) : undefined
 
 const NO_ROUTES: readonly MeshGatewayServiceTarget[] = []
 

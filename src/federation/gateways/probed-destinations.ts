@@ -5,6 +5,7 @@ import { formatHostPort, type HostPort, parseHostPort } from '#base'
 import type { Peering } from '#codec'
 import { acceptorAddressesOf } from '#endpoints'
 import { instancesToEndpoints, relaysToPeer } from '#mesh'
+import { mayRelayTo, readNodeAddresses } from '#proxy-watch'
 import type { ReadTx } from '#state'
 import type { FederationDependencies, FederationOptions } from '../dependencies.ts'
 import type { WanRouter } from '../wan/router.ts'
@@ -41,12 +42,21 @@ export function readPeerAddresses(tx: ReadTx, peering: Peering): ReadonlyMap<str
   return addresses
 }
 
-const readPeers = (tx: ReadTx): readonly ProbedDestination[] =>
-  tx.peerings.all().map((peering) => ({
+/**
+ * Returns the peers to probe. A peer chooses its gateways' addresses, so one that is known to be in this datacenter stays
+ * unknown. Imports are on loopback only if their peering is, and a dialer connects to the stream's addresses anyway.
+ */
+export function readProbedPeers(tx: ReadTx): readonly ProbedDestination[] {
+  const peerings = tx.peerings.all()
+  if (peerings.length === 0) return []
+  const own = readNodeAddresses(tx)
+  const mayProbe = ({ host, source }: PeerAddress) => source === 'server' || mayRelayTo(host, own, true)
+  return peerings.map((peering) => ({
     key: peerKey(peering),
-    addresses: [...readPeerAddresses(tx, peering).values()],
+    addresses: [...readPeerAddresses(tx, peering).values()].filter(mayProbe),
     route: relaysToPeer(peering) ? 'doubtful' : 'likely',
   }))
+}
 
 type Sources = Pick<FederationDependencies, 'link' | 'state'> & { readonly router: WanRouter }
 
@@ -89,7 +99,7 @@ export function probedDestinations(options: FederationOptions, sources: Sources)
   let peers: readonly ProbedDestination[] | undefined
   const currentPeers = () => {
     if (peers) return peers
-    const { value, watch } = state.read(readPeers)
+    const { value, watch } = state.read(readProbedPeers)
     peers = value
     watch.onFire(() => {
       peers = undefined
