@@ -6,14 +6,15 @@ import { type DiagnosisContext, diagnoseDialFailure } from './problem-texts.ts'
 import type { FederationProblem } from './status.ts'
 
 /** The usual causes of an address that keeps its open connections, but accepts no new ones. */
-export const CLOSED_ADDRESS_HINT = 'check the firewall rules, load balancer and DNS record of that address'
+export const CLOSED_ADDRESS_HINT =
+  "check the firewall rules, load balancer and DNS record of that address, and that no egress rule rejects this server's connections"
 
 /** Reports a gateway address that keeps failing the probes. */
 export const diagnoseClosedGateway = (datacenter: string, Address: string, error: string): FederationProblem => ({
   Code: 'GATEWAY_UNREACHABLE',
   Address,
   Message: `New connections to a mesh gateway of datacenter "${datacenter}" fail: ${error}`,
-  Hint: `${CLOSED_ADDRESS_HINT}, and that the gateway is running. On Kubernetes, also check the ports and loadBalancerSourceRanges of its Service`,
+  Hint: `${CLOSED_ADDRESS_HINT}. The gateway must be running. On Kubernetes, also check the ports and loadBalancerSourceRanges of its Service`,
 })
 
 /** Reports failing handshakes with a datacenter's servers. */
