@@ -3,8 +3,11 @@
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { CALL_DIAGNOSIS_RESOURCE, HttpClient } from '#client'
+import { ManualClock } from '#base'
+import { CALL_DIAGNOSIS_RESOURCE, clientError, HttpClient } from '#client'
 import { CheckServiceNode, HealthCheck, ImportedService, Peering, PeeringStream } from '#codec'
+import { health } from '#endpoints'
+import { checkFailovers, TroubleshootClient } from '#troubleshoot'
 import { eventually } from '../../../test/support/eventually.ts'
 import { type TestServer, testServers } from '../../../test/support/servers.ts'
 import { FakeCluster, httpError } from '../testing/fake-cluster.ts'
@@ -24,7 +27,11 @@ function operatorOf(context: TestContext, server: TestServer) {
   }
   const client = clientWith(TOKEN)
   const findings = async (reader = client) =>
-    (await checkFailoverTargets(reader)).map(({ level, what, text }) => `${level} ${what}: ${text}`).join('\n')
+    (await checkFailoverTargets(reader))
+      .map(({ level, what, text }) => `${level} ${what}: ${text}`)
+      // No proxy runs here.
+      .filter((line) => !line.includes('reports no traffic'))
+      .join('\n')
   return {
     ...{ put, client, clientWith, findings },
     finds: (expected: RegExp, reader = client) =>
@@ -52,6 +59,22 @@ async function startPrimary(context: TestContext) {
   return { server, dc1 }
 }
 
+/** Lets the time pass while a query for instances gets no response. @returns what the report says about that */
+async function checkWithHangingQueries(context: TestContext, { agent }: TestServer) {
+  const clock = new ManualClock()
+  const unused = () => Promise.reject(clientError('API_TIMEOUT', { method: 'GET', url: '/', timeoutMs: 0 }))
+  const sources = { proxies: unused, federationStatus: unused }
+  const client = await TroubleshootClient.for(agent.core.endpoints, { token: TOKEN }, sources)
+  const read = client.read.bind(client)
+  const hanging: typeof read = (operation, args, pick) => {
+    if (operation.name !== health.serviceNodes.name) return read(operation, args, pick)
+    setImmediate(() => clock.advance(40_000))
+    return new Promise(() => {})
+  }
+  context.mock.method(client, 'read', hanging)
+  return (await checkFailovers(client, 'dc1', clock)).Unchecked.filter((text) => text.includes('took'))
+}
+
 test('in one datacenter, each fault of a standby is reported, and none fails the trace', async (context) => {
   const { server, dc1 } = await startPrimary(context)
   const trace = async () => {
@@ -74,6 +97,9 @@ test('in one datacenter, each fault of a standby is reported, and none fails the
   assert.match(await trace(), /^warning intention: calls cannot fail over to spare in dc1: no intention allows web/m)
   await dc1.allow('spare', { Name: 'web', Action: 'allow' })
   await dc1.finds(/^ok failover: 1 of 1 targets would take the calls of the last hour$/)
+  const silent = (await checkFailoverTargets(dc1.client)).at(-1)
+  assert.match(silent?.text ?? '', /^not checked: callers with an instance that reports no traffic: api, spare/)
+  assert.deepEqual(await checkWithHangingQueries(context, server), ['1 failover: the check took over 40 s'])
 
   await dc1.failover('api', { Targets: [{ Service: 'sprae' }, { Service: 'spare' }] })
   await dc1.finds(/^ok .*1 of 2.*\nwarning .*sprae is not registered in dc1, but the calls would go to spare in dc1$/)
@@ -83,6 +109,9 @@ test('in one datacenter, each fault of a standby is reported, and none fails the
   const byPath = { Name: 'web', Permissions: [{ Action: 'allow', HTTP: { PathPrefix: '/public' } }] }
   await dc1.allow('spare', byPath)
   await dc1.finds(/^warning .*not checked: spare in dc1 may have other L7 or JWT rules for web$/)
+  await dc1.failover('api', { Targets: [{ Service: 'sprae' }, { Service: 'spare' }] })
+  await dc1.finds(/sprae is not registered in dc1, but the calls may go to spare in dc1$/m)
+  await dc1.failover('api', { Service: 'spare' })
   await dc1.allow('api', byPath)
   await dc1.finds(/^ok [^\n]*$/)
 
@@ -145,6 +174,12 @@ test('a standby in another datacenter must be known, reachable and ready, and al
   const addQuery = (body: object) => dc1.client.expect('POST', '/v1/query', { body })
   await addQuery({ Name: 'near', Service: { Service: 'web', Failover: { Datacenters: ['dc2', 'dc-2'] } } })
   await dc1.finds(/^warning failover of prepared query near to dc-2: .*unknown.*, but the calls would go to dc2$/m)
+  const session = await dc1.put('session/create', { NodeChecks: [] })
+  await addQuery({
+    Session: JSON.parse(String(session.body)).ID,
+    Service: { Service: 'web', Failover: { Datacenters: ['dc-3'] } },
+  })
+  await dc1.finds(/^problem failover of prepared query [0-9a-f]{8} to dc-3: /m)
   await addQuery({ Name: 'far', Service: { Service: 'db', Failover: { NearestN: 1 } } })
   await dc1.finds(/^problem failover of prepared query far to dc2: the query finds no healthy instance of db in dc2$/m)
 

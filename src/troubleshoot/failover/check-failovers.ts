@@ -16,9 +16,10 @@ import { StandbyDiagnoser } from './diagnose-standby.ts'
 import { type Failover, fetchRoutingEntries, findFailovers, hasFailover } from './find-failovers.ts'
 import { fetchObservedCalls, type ObservedCalls } from './observed-calls.ts'
 import { diagnoseQueryTargets, hasQueryFailover } from './query-failovers.ts'
+import { nameSome } from './standby-intentions.ts'
 
 const CONCURRENT_FAILOVERS = 16
-/** No failover is begun after this, so that the report arrives within a client's default timeout. */
+/** The report is sent after this, finished or not, so that it arrives within a client's default timeout. */
 const TIME_LIMIT_MS = 40 * SECOND_MS
 
 const WORST_FIRST: readonly HopState[] = ['broken', 'unknown', 'warning']
@@ -47,7 +48,8 @@ export async function checkFailovers(
     ...failovers.map((failover) => () => diagnoseFailover(failover, datacenter, diagnoser, calls)),
     ...failing.map((query) => async () => {
       const targets = await diagnoseQueryTargets(client, datacenter, query, diagnoser)
-      return conclude(`prepared query ${query.Name || query.ID}`, [...targets], '')
+      // Whoever knows the whole ID of a query can run it.
+      return conclude(`prepared query ${query.Name || query.ID.slice(0, 8)}`, [...targets], '')
     }),
   ]
   const results: (readonly FailoverTargetDiagnosis[])[] = []
@@ -55,13 +57,18 @@ export async function checkFailovers(
   const work = async () => {
     for (const [at, task] of queue) {
       results[at] = await task()
-      if (clock.nowMs() > endMs) return
+      if (clock.nowMs() >= endMs) return
     }
   }
-  await Promise.all(Array.from({ length: CONCURRENT_FAILOVERS }, work))
-  const left = tasks.length - results.length
+  const limit = Promise.withResolvers<void>()
+  const timer = clock.after(Math.max(0, endMs - clock.nowMs()), limit.resolve)
+  const workers = Promise.all(Array.from({ length: CONCURRENT_FAILOVERS }, work))
+  await Promise.race([workers, limit.promise]).finally(() => timer.cancel())
+  const left = tasks.length - results.filter(Boolean).length
   const late = left > 0 ? [`${pluralize(left, 'failover')}: the check took over ${TIME_LIMIT_MS / SECOND_MS} s`] : []
-  return { Targets: results.flat(), Unchecked: [...Unchecked, ...unread, ...late] }
+  const isBlind = failovers.length > 0 && calls.silent.length > 0
+  const unseen = isBlind ? [`callers with an instance that reports no traffic: ${nameSome(calls.silent)}`] : []
+  return { Targets: results.flat(), Unchecked: [...Unchecked, ...unread, ...late, ...unseen] }
 }
 
 function unlisted(what: string, list: FetchResult<unknown>): readonly string[] {
@@ -107,6 +114,7 @@ function conclude(
   // A proxy passes over a target that is down, but not over one that denies it.
   const receiver = worst.find(({ Hop }) => Hop.State !== 'broken' || Hop.Name === 'intention')
   const isCovered = receiver !== undefined && receiver.Hop.State !== 'broken'
-  const doubt = isCovered ? `the calls would go to ${receiver.Target}` : unusedDoubt
+  const verb = receiver?.Hop.State === 'unknown' ? 'may' : 'would'
+  const doubt = isCovered ? `the calls ${verb} go to ${receiver.Target}` : unusedDoubt
   return worst.map((each) => ({ ...each, Hop: doubted(each.Hop, doubt) }))
 }

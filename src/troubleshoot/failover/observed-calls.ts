@@ -17,6 +17,8 @@ export interface Callers {
 
 /** The calls that a datacenter's services made in the last hour. */
 export interface ObservedCalls {
+  /** The services with an instance that reports no traffic. They may call any service. */
+  readonly silent: readonly string[]
   /** A proxy reports the target that handled a call, so pass all targets of a failover. */
   callersOf(targets: readonly DiscoveryTarget[]): Callers
   /** The datacenters in which a service received calls. */
@@ -40,6 +42,7 @@ export async function fetchObservedCalls(client: TroubleshootClient, datacenter:
   const byDestination = Map.groupBy(own, ({ Destination }) => foldCase(Destination))
   const edgesTo = (service: string) => byDestination.get(foldCase(service)) ?? []
   return {
+    silent: coverage?.SilentServices ?? [],
     callersOf(targets) {
       const edges = targets
         .map(endOfTarget)

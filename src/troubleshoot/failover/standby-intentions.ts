@@ -46,7 +46,8 @@ function admissionBy(client: TroubleshootClient, datacenter: string, target: Dis
   return { intentions, decide }
 }
 
-function nameSome(names: readonly string[]): string {
+/** Lists the first few names, and counts the others. */
+export function nameSome(names: readonly string[]): string {
   const more = names.length - MAX_NAMED_CALLERS
   return `${names.slice(0, MAX_NAMED_CALLERS).join(', ')}${more > 0 ? ` and ${more} more` : ''}`
 }
