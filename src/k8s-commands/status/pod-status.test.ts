@@ -45,7 +45,7 @@ test('a kept image is named only while it differs from the image of the release'
   const other = { ...gateway, spec: { selector: {} } }
   const [kept, ...more] = checkKeptImages([gateway, other], 'hanse:0.7.1')
   assert.deepEqual([kept?.level, more], ['ok', []])
-  assert.match(kept?.text ?? '', /hanse:0\.7\.0 .* must stay in the registry/)
+  assert.match(kept?.text ?? '', /hanse:0\.7\.0 .* must stay in the registry; meshGateway\.initImage/)
   assert.deepEqual(checkKeptImages([gateway], 'hanse:0.7.0'), [])
 })
 

@@ -97,7 +97,7 @@ export function checkPodsAndWorkloads(
 export function checkKeptImages(workloads: readonly Workload[], releaseImage: string): readonly Finding[] {
   return workloads.flatMap(({ kind, metadata, spec }): readonly Finding[] => {
     const image = spec.template?.metadata?.annotations?.['hanse/init-image'] ?? releaseImage
-    const text = `keeps the image ${image} for its init container, so that image must stay in the registry`
+    const text = `keeps the image ${image} for its init container, so that image must stay in the registry; meshGateway.initImage replaces it`
     return image === releaseImage ? [] : [{ level: 'ok', what: `${kind} ${metadata.name}`, text }]
   })
 }
