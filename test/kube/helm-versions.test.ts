@@ -80,8 +80,19 @@ for (const major of [3, 4]) {
 
     await context.test('upgrades and rolls back beside the controller and AKS', async () => {
       await editWebhooks()
-      await upgrade('global.image=hanse:next', 'connectInject.k8sDenyNamespaces={other}')
+      const gatewayPods = () => kubectl(`get ${GATEWAY} --output=jsonpath={.spec.template}`)
+      const installed = await gatewayPods()
+      const set = ['global.image=hanse:next', 'connectInject.k8sDenyNamespaces={other}']
+      const findings = await runPreflightChecks(
+        { release, chart, valuesFiles: [], set: [...VALUES, ...set] },
+        dependencies,
+        false,
+      )
+      assert.match(findings.find(({ what }) => what === 'gateways')?.text ?? '', /keeps its pods/)
+      await upgrade(...set)
+      assert.equal(await gatewayPods(), installed)
       await tools.helm(['rollback', release])
+      assert.equal(await gatewayPods(), installed)
       await assertMatchesRelease()
     })
 

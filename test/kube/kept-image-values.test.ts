@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { test } from 'node:test'
+import { type TestContext, test } from 'node:test'
 import { HANSE_VERSION } from '#base'
 import { merged } from './installation.ts'
 import { CHART, previousChart, type Rendered, renderAsGiven, renderUpgrade } from './rendering.ts'
@@ -29,11 +29,24 @@ async function upgraded(from: Deployment, values: object, status: object = ROLLE
   return gatewayIn(await renderUpgrade(values, [running], [], chart))
 }
 
+/** Returns the path of a copy of the chart with one edit. */
+function editedChart(context: TestContext, name: string, pattern: RegExp, replacement: string): string {
+  const chart = mkdtempSync(join(tmpdir(), 'hanse-edited-'))
+  context.after(() => rmSync(chart, { recursive: true }))
+  cpSync(CHART, chart, { recursive: true })
+  const file = join(chart, name)
+  const text = readFileSync(file, 'utf8')
+  assert.match(text, pattern)
+  writeFileSync(file, text.replace(pattern, replacement))
+  return chart
+}
+
 const installed = gatewayIn(await renderAsGiven(VALUES))
 
-test("upgrades of Hanse's image leave the pod template unchanged, also when the gateways are scaled", async () => {
+test("upgrades of Hanse's image and version leave the pod template unchanged, also when the gateways are scaled", async (context) => {
+  const later = editedChart(context, 'Chart.yaml', /(?<=^(?:version|appVersion): ).*/gm, '99.0.0')
   const first = await upgraded(installed, next({ meshGateway: { replicas: 3 } }))
-  const second = await upgraded(first, next({ global: { image: 'example.com/hanse:later' } }))
+  const second = await upgraded(first, next({ global: { image: 'example.com/hanse:later' } }), ROLLED_OUT, later)
   assert.deepEqual([first.spec.template, second.spec.template], [installed.spec.template, installed.spec.template])
   assert.deepEqual(imagesOf(second), [OLD])
 })
@@ -46,11 +59,7 @@ test('any other change brings the new image too, and so does meshGateway.initIma
 })
 
 test('a new bootstrap marker ends the kept image', async (context) => {
-  const chart = mkdtempSync(join(tmpdir(), 'hanse-marker-'))
-  context.after(() => rmSync(chart, { recursive: true }))
-  cpSync(CHART, chart, { recursive: true })
-  const file = join(chart, 'templates/_kept-image.tpl')
-  writeFileSync(file, readFileSync(file, 'utf8').replace(/(?<=\d\+)[\da-f]{12}/, 'other'))
+  const chart = editedChart(context, 'templates/_kept-image.tpl', /(?<=\d\+)[\da-f]{12}/, 'other')
   assert.deepEqual(imagesOf(await upgraded(installed, next(), ROLLED_OUT, chart)), [NEW])
 })
 
