@@ -24,7 +24,7 @@ const running = (name: string, ...conditions: NonNullable<NonNullable<Pod['statu
 })
 const terminating = (pod: Pod, creationTimestamp = NOW): Pod => ({
   ...pod,
-  metadata: { ...pod.metadata, creationTimestamp, deletionTimestamp: NOW },
+  metadata: { ...pod.metadata, creationTimestamp, deletionTimestamp: '2999-01-01T00:00:00Z' },
 })
 const PODS = [terminating(running('old')), running('new')]
 
@@ -39,6 +39,17 @@ test('a pod may wait unless it is evicted, its node is leaving, or its grace per
   const disrupted = (status: string) => running(status, { type: 'DisruptionTarget', status })
   const short = { ...running('short'), spec: { terminationGracePeriodSeconds: 30 } }
   assert.deepEqual(waiting([disrupted('True'), disrupted('False'), short], DEPLOYMENT), ['False'])
+})
+
+test('a pod stops waiting when a shortened grace period has ended', () => {
+  const overdue = { ...running('overdue'), metadata: { name: 'overdue', deletionTimestamp: NOW } }
+  assert.deepEqual(waiting([overdue, ...PODS], DEPLOYMENT), ['old', 'new'])
+})
+
+test('no pod waits if its replacement would wait for it', () => {
+  const withStrategy = (type: string) => ({ ...DEPLOYMENT, spec: { replicas: 2, strategy: { type } } })
+  assert.deepEqual(waiting(PODS, withStrategy('Recreate')), [])
+  assert.deepEqual(waiting(PODS, withStrategy('RollingUpdate')), ['old', 'new'])
 })
 
 test('no pod waits if its gateway is deleted or scaled to zero', () => {

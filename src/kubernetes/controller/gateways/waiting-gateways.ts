@@ -25,7 +25,7 @@ const NODES_PER_PAGE = 100
 
 /** The fields of a gateway's Deployment that decide. */
 export interface GatewayDeployment extends KubeObject {
-  readonly spec?: { readonly replicas?: number }
+  readonly spec?: { readonly replicas?: number; readonly strategy?: { readonly type?: string } }
   readonly status?: { readonly conditions?: readonly { readonly type: string; readonly message?: string }[] }
 }
 
@@ -35,6 +35,8 @@ interface Node extends KubeObject {
 
 const isTerminating = ({ metadata }: KubeObject) => metadata.deletionTimestamp !== undefined
 const canWait = ({ spec }: Pod) => (spec?.terminationGracePeriodSeconds ?? 0) > DEFAULT_GRACE_SECONDS
+/** A second deletion can shorten the grace period, but the kubelet does not interrupt the running hook for it. */
+const isOverdue = ({ metadata }: Pod, wallMs: number) => Date.parse(metadata.deletionTimestamp ?? '') <= wallMs
 const conditionOf = ({ status }: Pod, name: string) => status?.conditions?.find(({ type }) => type === name)
 
 const isLeaving = (node: Node): boolean =>
@@ -63,9 +65,12 @@ export function podsThatMayWait(
 ): readonly Pod[] {
   const replicas = deployment?.spec?.replicas ?? 0
   if (!deployment || isTerminating(deployment) || replicas === 0 || lacksRoom(deployment, pods, wallMs)) return []
+  // With this strategy, no new pod starts until the old ones are gone.
+  if (deployment.spec?.strategy?.type === 'Recreate') return []
   const undisturbed = pods.filter(
     (pod) =>
       canWait(pod) &&
+      !isOverdue(pod, wallMs) &&
       conditionOf(pod, 'DisruptionTarget')?.status !== 'True' &&
       !isNodeLeaving(pod.spec?.nodeName ?? ''),
   )
