@@ -49,7 +49,7 @@ const READS: Readonly<Record<string, readonly Read[]>> = {
   'catalog datacenters': [{ shows: /dc1/ }],
   'catalog nodes': [{ shows: /server-dc/ }],
   'catalog services': [{ shows: /mesh-gateway/ }],
-  'config diff': [{ shows: /service-intentions\/q_db|Unknown in dc1: the token is local/, hasFindings: true }],
+  'config diff': [{ shows: /service-intentions\/q_db/, hasFindings: true }],
   'config explain': [{ args: 'q_api', shows: /q.api/ }],
   'config list': [{ args: '-kind service-defaults', shows: /q_api/ }],
   'config read': [{ args: '-kind service-defaults -name q_api', shows: /http/ }],
@@ -252,6 +252,7 @@ test('the commands that run in a server pod print only JSON', async () => {
 test('a read that the member credential answers in full has no note about the local token', async () => {
   const { stdout, stderr } = await hanse('config list -datacenter dc1 -kind service-defaults', dc2, TOKENS.local)
   assert.deepEqual([stdout, stderr], ['q_api\n', ''])
+  assert.equal((await hanse('intention check -datacenter dc1 web billing', dc2, TOKENS.local)).both, 'Allowed\n')
 })
 
 test('a member replicates a signing key, which its read-only tokens get from neither datacenter', async () => {

@@ -37,7 +37,7 @@ import { catchUpWithStore, type LeaderContact, UP_TO_DATE_LEADER_CONTACT, withLe
 import { DEFAULT_MAX_KV_VALUE_BYTES, DEFAULT_MIN_SESSION_TTL_MS } from './kv/limits.ts'
 import { withPrimaryDatacenterGetter } from './live-primary.ts'
 import { LocalReadExecutor } from './local-reads.ts'
-import { filterDelegatedReply, memberCredentialForForwarding } from './members/delegation.ts'
+import { delegatedReadArgs, filterDelegatedReply, memberCredentialForForwarding } from './members/delegation.ts'
 import { MemberAccessControl } from './members/member-access.ts'
 import { isMemberCredentialWrite } from './members/member-allowlist.ts'
 import { withMemberWriteLimits } from './members/member-writes.ts'
@@ -521,7 +521,10 @@ export class RpcEndpoints implements Endpoints {
     const send = () => this.#forward(operation, request, datacenter, options)
     const { sourceOf, reply } = operation
     if (this.#delegatingCredential(operation, args, datacenter) !== undefined) {
-      return filterDelegatedReply(operation, args, await send(), await this.permissionsOf(args.Token))
+      request = delegatedReadArgs(operation, args)
+      const bytes = await send()
+      const context = { ...this.#shared, permissions: await this.permissionsOf(args.Token) }
+      return this.#facts.readState((tx) => filterDelegatedReply(operation, args, bytes, { ...context, tx }))
     }
     if (sourceOf === undefined || !isTokenLookupBySecret(args) || datacenterFromArgs(args) === datacenter) return send()
     const ask = async () => {

@@ -41,7 +41,7 @@ const PAGES: Readonly<Record<string, string | RegExp>> = {
 /** The primary's pages that its servers do not answer for an invited datacenter. */
 const REFUSED = { global: ['acls/auth-methods'], local: ['acls/auth-methods', 'acls/tokens'] }
 /** The primary's pages that are empty or denied for the anonymous token. */
-const HIDDEN_FROM_LOCAL = /(intentions|routing|config)$|^intentions|^kv/
+const HIDDEN_FROM_LOCAL = /^kv/
 
 const bed = new TestBed()
 let browser: TestBrowser

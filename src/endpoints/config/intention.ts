@@ -42,6 +42,7 @@ import {
   validateConfigEntryWrite,
 } from '#mesh'
 import type { WriteTx } from '#state'
+import { isDefaultIntentionAllow } from '../acl-settings.ts'
 import { checkCasIndex } from '../check-and-set.ts'
 import { endpointError } from '../errors.ts'
 import { intentionFilterFields } from '../filter-fields.ts'
@@ -334,8 +335,11 @@ export const check = defineCallOperation({
     if (SourceType !== '' && SourceType !== 'consul') {
       throw invalid(`unsupported SourceType: ${JSON.stringify(SourceType)}`)
     }
-    const { intentionPolicy } = acl
-    const defaultAllow = intentionPolicy ? intentionPolicy === 'allow' : permissions.allows.intentionDefaultAllow()
+    // A member credential's rules deny by default, whatever the datacenter's default policy.
+    const defaultAllow =
+      acl.intentionPolicy || permissions.member
+        ? isDefaultIntentionAllow(acl)
+        : permissions.allows.intentionDefaultAllow()
     const datacenter = Check.SourceDatacenter || here
     const query = { source, datacenter, destination, defaultAllow, allowsRequests: Check.AllowsRequests }
     const { value } = state.read((tx) =>

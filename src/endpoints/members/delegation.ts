@@ -6,14 +6,14 @@
  * itself, and forwards it with the datacenter's member credential in place of the token. The primary then restricts
  * what that datacenter may write (member-writes.ts).
  */
-import { decode, encode, type IntentionRequest, type QueryMeta } from '#codec'
+import { decode, encode, type IntentionQueryRequest, type IntentionRequest, type QueryMeta } from '#codec'
 import { intentionById } from '#mesh'
 import type { ReadTx } from '#state'
 import { configEntrySourceForReads } from '../config/entry-source.ts'
-import type { ReadOperation, ReadOperationArgs } from '../operation.ts'
+import type { FilterAndSortContext, ReadOperation, ReadOperationArgs } from '../operation.ts'
 import { readLocallyCreatedData } from '../operator/local-data.ts'
-import type { AclPermissions, AuthorizationContext } from '../permissions.ts'
-import { omitRequestOptionsAndFilters } from '../query-key.ts'
+import type { AuthorizationContext } from '../permissions.ts'
+import { omitRequestOptions, omitRequestOptionsAndFilters } from '../query-key.ts'
 import { isForwardedWithMemberCredential } from './member-allowlist.ts'
 import { MEMBER_CREDENTIAL_SECRET_NAME } from './member-secrets.ts'
 
@@ -36,6 +36,8 @@ export function memberCredentialForForwarding(
   { readState }: AuthorizationContext,
 ): string | undefined {
   if (!isForwardedWithMemberCredential(operation)) return undefined
+  // The ACL check needs the destination, and only the primary knows which one an ID has there.
+  if (operation === 'Intention.Get' && (args as IntentionQueryRequest).IntentionID) return undefined
   return readState((tx) => {
     if (awaitsDecision(tx)) return undefined
     // Do not delegate a write by ID if that intention has not been replicated to this datacenter yet. The ACL check
@@ -47,19 +49,30 @@ export function memberCredentialForForwarding(
 }
 
 /**
+ * Returns the arguments to send with the member credential. A filter expression is applied here, after the ACL filter,
+ * because its matches would otherwise reveal what the local token may not read.
+ */
+export function delegatedReadArgs<A extends ReadOperationArgs, R extends QueryMeta>(
+  operation: ReadOperation<A, R>,
+  args: A,
+): A {
+  return operation.filter && operation.select ? { ...args, Filter: '' } : args
+}
+
+/**
  * Applies the local token's ACL filter to the primary's encoded reply, which was fetched with the member credential.
  */
 export function filterDelegatedReply<A extends ReadOperationArgs, R extends QueryMeta>(
   operation: ReadOperation<A, R>,
   args: A,
   bytes: Buffer,
-  permissions: AclPermissions,
+  context: FilterAndSortContext,
 ): Buffer {
   if (operation.filter === undefined) return bytes
-  const { reply, filtered } = operation.filter(
-    decode(operation.reply, bytes),
-    permissions,
-    omitRequestOptionsAndFilters(args),
-  )
-  return encode(operation.reply, { ...reply, ResultsFilteredByACLs: filtered })
+  const received = decode(operation.reply, bytes)
+  const { reply, filtered } = operation.filter(received, context.permissions, omitRequestOptionsAndFilters(args))
+  // The primary filters too if its release grants the credential less.
+  const ResultsFilteredByACLs = filtered || received.ResultsFilteredByACLs
+  const selected = operation.select?.(reply, omitRequestOptions(args), context) ?? reply
+  return encode(operation.reply, { ...selected, ResultsFilteredByACLs })
 }

@@ -33,9 +33,13 @@ const WRITER = granting(`
 
 /**
  * The reads that a member datacenter forwards to the primary with its member credential, for clients with local tokens.
+ * The member applies the client's permissions, so each read must check them only in `authorize` and `filter`.
  */
 const DELEGATED_READS = names(`
-  ConfigEntry.Get ConfigEntry.List ACL.PolicyRead ACL.PolicyList ACL.RoleRead ACL.RoleList Hanse.ProxyAcknowledgements`)
+  ConfigEntry.Get ConfigEntry.List ConfigEntry.ResolveServiceConfig DiscoveryChain.Get
+  Hanse.EffectiveEntryList Hanse.LocalEntryList Hanse.PortProtocols Hanse.ProxyAcknowledgements
+  Intention.Check Intention.Get Intention.List Intention.Match
+  ACL.PolicyRead ACL.PolicyList ACL.RoleRead ACL.RoleList`)
 /**
  * The writes that a member datacenter forwards to the primary with its member credential, for clients with local
  * tokens.
@@ -63,15 +67,14 @@ const FORWARDED: ReadonlySet<string> = new Set(
     ACL.Authorize ACL.Logout ACL.PolicyResolve ACL.ReplicationStatus ACL.RoleResolve ACL.TokenDelete ACL.TokenRead
     Catalog.GatewayServices Catalog.ListDatacenters Catalog.ListNodes Catalog.ListServices Catalog.NodeServiceList
     Catalog.NodeServices Catalog.ServiceList Catalog.ServiceNodes Catalog.VirtualIPForService
-    ConfigEntry.ResolveServiceConfig Coordinate.ListDatacenters Coordinate.ListNodes Coordinate.Node DiscoveryChain.Get
+    Coordinate.ListDatacenters Coordinate.ListNodes Coordinate.Node
     FederationState.Get FederationState.ListMeshGateways
     Hanse.ACLPreview Hanse.FederationStatus Hanse.GatewayTraffic Hanse.KubernetesServiceList Hanse.Proxies
     Hanse.ExceptionBypassList Hanse.PeeringList Hanse.PeeringRead Hanse.UncallableExports
-    Hanse.GatewayAPIList Hanse.LocalIntentionsList Hanse.NamespacePolicyList Hanse.PortProtocols Hanse.RouteBackends
-    Hanse.EffectiveEntryList Hanse.EntryResources Hanse.LocalEntryList Hanse.ServiceLocations
+    Hanse.GatewayAPIList Hanse.LocalIntentionsList Hanse.NamespacePolicyList Hanse.RouteBackends
+    Hanse.EntryResources Hanse.ServiceLocations
     Hanse.ControllerList Hanse.DatacenterTraffic Hanse.KubernetesClusterList Hanse.RoutableInstances
     Hanse.VirtualUpstreams Health.ChecksInState Health.NodeChecks Health.ServiceChecks Health.ServiceNodes
-    Intention.Check Intention.Get Intention.List Intention.Match
     Internal.CatalogOverview Internal.EventFire Internal.ExportedPeeredServices Internal.ExportedServicesForPeer
     Internal.GatewayIntentions Internal.GatewayServiceDump Internal.IntentionUpstreams
     Internal.IntentionUpstreamsDestination Internal.NodeDump Internal.NodeInfo Internal.PeeredUpstreams

@@ -328,6 +328,41 @@ test("a local token reads the primary's config entries with its own permissions"
   assert.deepEqual((await call(dc3, 'ConfigEntry.List', { ...args, Token })).Entries ?? [], [])
 })
 
+test("a local token reads the primary's intentions and applied entries as it may at home", async () => {
+  const { SecretID: Token } = await newToken({ Local: true }, dc3, LOCAL)
+  const Check = { SourceName: 'a', DestinationName: 'payroll' }
+  const Match = { Type: 'destination', Entries: [{ Name: 'payroll' }] }
+  const reads = {
+    'Intention.Check': { Check },
+    'Intention.Get': { Exact: Check },
+    'Intention.Match': { Match },
+    'DiscoveryChain.Get': { Name: 'payroll' },
+    'ConfigEntry.ResolveServiceConfig': { Name: 'payroll' },
+    'Hanse.PortProtocols': { ServiceName: 'payroll' },
+  }
+  for (const [name, args] of Object.entries(reads)) {
+    const ask = (Token: string, Datacenter = 'dc1') => call(dc3, name, { ...args, Datacenter, Token })
+    await ask(LOCAL)
+    for (const other of [Token, '']) await assert.rejects(ask(other), /Permission denied/, name)
+    await assert.rejects(ask(LOCAL, 'dc2'), /token is local to "dc3"/, name)
+  }
+  for (const [name, field] of [
+    ['Intention.List', 'Intentions'],
+    ['Hanse.EffectiveEntryList', 'Entries'],
+  ] as const) {
+    const count = async (Token: string) => (await call(dc3, name, { Datacenter: 'dc1', Token }))[field]?.length ?? 0
+    assert.deepEqual([(await count(LOCAL)) > 0, await count(Token), await count('')], [true, 0, 0], name)
+  }
+
+  const list = (Token: string, name: string) =>
+    call(dc3, 'Intention.List', { Datacenter: 'dc1', Token, Filter: `DestinationName == "${name}"` })
+  const { Intentions } = await list(LOCAL, 'payroll')
+  assert.equal(Intentions.length, 1)
+  assert.deepEqual(await list(Token, 'payroll'), await list(Token, 'nothing'), 'a filter reveals nothing')
+  const byId = { Datacenter: 'dc1', IntentionID: Intentions[0].ID, Token }
+  await assert.rejects(call(dc3, 'Intention.Get', byId), /Permission denied/)
+})
+
 test('the number of policies of a member is limited', async () => {
   replicators.stop()
   for (let count = 1; count < 512; count++) await setPolicy({ Name: `p${count}-dc3`, Datacenters: ['dc3'] })
