@@ -73,10 +73,14 @@ export class TroubleshootClient {
     args: A,
     read: (reply: R) => T,
   ): Promise<FetchResult<T>> {
-    return settle(async () => {
-      const reply = await this.#endpoints.call(operation, args, this.#caller)
-      return { value: read(reply), isPartial: reply.ResultsFilteredByACLs || this.hidesFrom(args.Datacenter) }
-    })
+    return settle(
+      async () => {
+        const reply = await this.#endpoints.call(operation, args, this.#caller)
+        const isPartial = reply.ResultsFilteredByACLs || this.hidesFrom(args.Datacenter, operation.name)
+        return { value: read(reply), isPartial }
+      },
+      this.#refusalHint(operation.name, args),
+    )
   }
 
   call<A extends object, R, T>(
@@ -84,10 +88,13 @@ export class TroubleshootClient {
     args: A,
     read: (reply: R) => T,
   ): Promise<FetchResult<T>> {
-    return settle(async () => {
-      const reply = await this.#endpoints.call(operation, args, this.#caller)
-      return { value: read(reply), isPartial: false }
-    })
+    return settle(
+      async () => {
+        const reply = await this.#endpoints.call(operation, args, this.#caller)
+        return { value: read(reply), isPartial: false }
+      },
+      this.#refusalHint(operation.name, args),
+    )
   }
 
   /** Returns the entry that a datacenter applies, or undefined if it has none or the query fails. */
@@ -129,17 +136,29 @@ export class TroubleshootClient {
   }
 
   /** Whether a datacenter may filter results for this user without saying so. */
-  hidesFrom(datacenter: string): boolean {
-    return this.#isAnonymous || this.#endpoints.localTokenNote(this.#caller.token ?? '', datacenter) !== undefined
+  hidesFrom(datacenter: string, operation?: string): boolean {
+    return this.#isAnonymous || this.#isUnknownIn(datacenter, operation)
+  }
+
+  /** Whether the token is local, so that a datacenter takes this query for an anonymous one. */
+  #isUnknownIn(datacenter: string, operation: string | undefined): boolean {
+    return this.#endpoints.localTokenNote(this.#caller.token ?? '', datacenter, operation) !== undefined
+  }
+
+  #refusalHint(operation: string, args: object): string | undefined {
+    const there = 'Datacenter' in args ? String(args.Datacenter) : ''
+    if (!this.#isUnknownIn(there, operation)) return undefined
+    return `ask ${there} with a token of its own, or the primary with a global token`
   }
 }
 
-async function settle<T>(query: () => Promise<FetchResult<T>>): Promise<FetchResult<T>> {
+async function settle<T>(query: () => Promise<FetchResult<T>>, refusalHint?: string): Promise<FetchResult<T>> {
   try {
     return await query()
   } catch (error) {
     // Failed queries throw a HanseError. Any other error is a bug, so rethrow it.
     if (!(error instanceof HanseError)) throw error
-    return { error, isUnknownDatacenter: netError.is(error, 'NO_PATH_TO_DATACENTER') }
+    const hint = error.status === 403 ? refusalHint : undefined
+    return { error, isUnknownDatacenter: netError.is(error, 'NO_PATH_TO_DATACENTER'), hint }
   }
 }

@@ -42,7 +42,10 @@ export function diagnoseIntention(facts: CallFacts, end: TargetFacts): HopDiagno
     })
   }
   const pair = `${shellQuote(source)} ${shellQuote(name)}`
-  if (!('value' in isAllowed)) return diagnoseFailedQuery('intention', `whether ${source} may call ${name}`, isAllowed)
+  if (!('value' in isAllowed)) {
+    const check = `hanse intention check -datacenter ${target.Datacenter} -source-datacenter ${datacenter} ${pair}`
+    return diagnoseFailedQuery('intention', `whether ${source} may call ${name}`, isAllowed, check)
+  }
   if (!('value' in intentions)) {
     const Hint = `to see which intention applies, use a token with intentions:read on "${name}"`
     if (isAllowed.value) return workingHop('intention', `${source} may call ${name}`, { Hint })

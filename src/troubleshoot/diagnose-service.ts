@@ -46,14 +46,16 @@ export function diagnoseRegistration(service: Omit<ServiceFacts, 'proxies'>): re
 export function diagnoseFailedQuery(
   name: HopDiagnosis['Name'],
   what: string,
-  { error, isUnknownDatacenter: isNowhere }: FetchFailure,
+  { error, isUnknownDatacenter: isNowhere, hint }: FetchFailure,
+  /** The command that answers the question in the datacenter that refused it. */
+  Command = '',
 ): HopDiagnosis {
   if (isNowhere)
     return brokenHop(name, `cannot check ${what}: the datacenter is unknown to the servers`, {
       Code: 'FEDERATION_PROBLEM',
       Command: 'hanse catalog datacenters',
     })
-  return unknownHop(name, `cannot check ${what}: ${error.message}`)
+  return unknownHop(name, `cannot check ${what}: ${error.message}`, hint ? { Hint: hint, Command } : {})
 }
 
 function filteredHop(name: HopDiagnosis['Name'], what: string, service: string): HopDiagnosis {

@@ -33,6 +33,8 @@ export type FetchResult<T> =
       readonly error: Error
       /** Whether the query failed because the datacenter is unknown. */
       readonly isUnknownDatacenter: boolean
+      /** Where to ask instead, if the datacenter refused because the token is local to another. */
+      readonly hint?: string | undefined
     }
 
 /** A failed query. */
