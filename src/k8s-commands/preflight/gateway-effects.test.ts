@@ -56,6 +56,12 @@ test('the limit is that of the running pods, also if a failed upgrade has record
   assert.match(await predicted(next, [gateway('mesh')]), /the old pods wait up to 1h0m0s/)
 })
 
+test('pods are not said to wait if the new strategy is Recreate', async () => {
+  const before = [gateway('mesh', { pod: { terminationGracePeriodSeconds: 3_600 } })]
+  const text = await predicted(before, [gateway('mesh', { spec: { strategy: { type: 'Recreate' } } })])
+  assert.match(text, /gets new pods: that cuts .* between clusters, and all calls through it fail/)
+})
+
 test('fewer pods, a deleted gateway, and a host port are reported', async () => {
   const before = [gateway('mesh')]
   assert.match(await predicted(before, [gateway('mesh', { spec: { replicas: 1 } })]), /loses 1 of its 2 pods/)

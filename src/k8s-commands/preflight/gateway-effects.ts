@@ -46,13 +46,15 @@ const isDeployment = (object: unknown): object is GatewayDeployment =>
   typeof object === 'object' && object !== null && 'kind' in object && object.kind === 'Deployment'
 
 /** Describes how the running pods stop. They have the hook and the grace period of the release that created them. */
-function describeStop(running: GatewayDeployment): string {
+function describeStop(running: GatewayDeployment, isRecreated: boolean): string {
   const { terminationGracePeriodSeconds = 30, containers } = running.spec.template.spec
   const connections = CONNECTIONS[componentOf(running)]
   if (!containers[0]?.lifecycle?.preStop) return `that cuts ${connections} at once`
   const limit = formatDuration(terminationGracePeriodSeconds * NS_PER_SECOND)
-  return terminationGracePeriodSeconds < WAITING_SECONDS
-    ? `that cuts ${connections} within ${limit}`
+  if (terminationGracePeriodSeconds < WAITING_SECONDS) return `that cuts ${connections} within ${limit}`
+  // The controller lets no pod wait whose replacement would wait for it.
+  return isRecreated
+    ? `that cuts ${connections}`
     : `the old pods wait up to ${limit} for ${connections}, and then cut those that remain`
 }
 
@@ -69,10 +71,11 @@ export function describeGatewayChange(
   const { replicas: count = 1 } = running.spec
   const { replicas = count, strategy } = next?.spec ?? { replicas: 0 }
   if (count === 0 || (!isReplaced && replicas >= count)) return undefined
-  const stop = describeStop(running)
+  const isRecreated = strategy?.type === 'Recreate'
+  const stop = describeStop(running, isRecreated)
   if (replicas === 0) return `is ${next ? 'scaled to 0' : 'turned off'}, so all calls through it fail`
   if (!isReplaced) return `loses ${count - replicas} of its ${count} pods: ${stop}`
-  const stopsFirst = strategy?.type === 'Recreate' || (strategy?.rollingUpdate?.maxSurge === 0 && replicas === 1)
+  const stopsFirst = isRecreated || (strategy?.rollingUpdate?.maxSurge === 0 && replicas === 1)
   return `gets new pods: ${stop}${stopsFirst ? ', and all calls through it fail until a new pod is ready' : ''}`
 }
 
