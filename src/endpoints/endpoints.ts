@@ -630,8 +630,11 @@ export class RpcEndpoints implements Endpoints {
     const preconditions = areLatest ? undefined : permissions.preconditions
     const state = preconditions ? withAclPreconditions(this.#options.state, preconditions) : this.#options.state
     const signal = () => options.signal
-    const ask: CallContext['callRemote'] = (wire, args, to) =>
-      this.#forwarder.call(wire, this.#withForwardedToken(args, to.datacenter), to, options.signal)
+    const ask: CallContext['callRemote'] = (wire, args, to) => {
+      const credential = to.isAuthorized ? this.#delegatingCredential(wire, args as object, to.datacenter) : undefined
+      const seen = credential ? { ...args, Token: credential } : this.#withForwardedToken(args, to.datacenter)
+      return this.#forwarder.call(wire, seen, to, options.signal)
+    }
     const readToken: CallContext['readToken'] = (args) => this.call(tokenRead, args, options)
     return {
       ...this.#shared,

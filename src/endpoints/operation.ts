@@ -244,7 +244,14 @@ export interface CallContext extends ReadContext {
    * Makes one RPC call to another datacenter. Local tokens are not forwarded. @throws HanseError REMOTE_ERROR and the
    * router's errors
    */
-  callRemote<A, R>(wire: RpcMethodSchema<A, R>, args: A, to: RemoteCallOptions): Promise<R>
+  callRemote<A, R>(
+    wire: RpcMethodSchema<A, R>,
+    args: A,
+    to: RemoteCallOptions & {
+      /** The token may see the whole reply, so the member credential may replace a local one (members/delegation.ts). */
+      readonly isAuthorized?: boolean
+    },
+  ): Promise<R>
 }
 
 /**

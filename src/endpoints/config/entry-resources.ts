@@ -74,9 +74,12 @@ function resourcesHere(context: CallContext, tx: ReadTx, entry: ConfigEntry, pre
 }
 
 async function resourcesIn(context: CallContext, datacenter: string, args: EntryResourcesRequest) {
-  const request = { ...args, Datacenter: datacenter, IsRelayed: true }
+  // A member's credential is a secret between that member and the primary.
+  const Token = context.permissions.member === undefined ? args.Token : ''
+  const request = { ...args, Token, Datacenter: datacenter, IsRelayed: true }
+  const to = { datacenter, timeoutMs: REMOTE_TIMEOUT_MS, repeatable: true, isAuthorized: true }
   const { Resources } = await runWithTimeout(context.clock, REMOTE_TIMEOUT_MS, (signal) =>
-    context.callRemote(WIRE, request, { datacenter, timeoutMs: REMOTE_TIMEOUT_MS, repeatable: true, signal }),
+    context.callRemote(WIRE, request, { ...to, signal }),
   )
   return (Resources ?? []).filter(({ Owner }) => datacenterOfOwner(Owner) === datacenter).slice(0, MAX_RESOURCES)
 }

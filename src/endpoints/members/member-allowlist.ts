@@ -37,7 +37,7 @@ const WRITER = granting(`
  */
 const DELEGATED_READS = names(`
   ConfigEntry.Get ConfigEntry.List ConfigEntry.ResolveServiceConfig DiscoveryChain.Get
-  Hanse.EffectiveEntryList Hanse.LocalEntryList Hanse.PortProtocols Hanse.ProxyAcknowledgements
+  Hanse.EffectiveEntryList Hanse.EntryResources Hanse.LocalEntryList Hanse.PortProtocols Hanse.ProxyAcknowledgements
   Intention.Check Intention.Get Intention.List Intention.Match
   ACL.PolicyRead ACL.PolicyList ACL.RoleRead ACL.RoleList`)
 /**
@@ -72,7 +72,7 @@ const FORWARDED: ReadonlySet<string> = new Set(
     Hanse.ACLPreview Hanse.FederationStatus Hanse.GatewayTraffic Hanse.KubernetesServiceList Hanse.Proxies
     Hanse.ExceptionBypassList Hanse.PeeringList Hanse.PeeringRead Hanse.UncallableExports
     Hanse.GatewayAPIList Hanse.LocalIntentionsList Hanse.NamespacePolicyList Hanse.RouteBackends
-    Hanse.EntryResources Hanse.ServiceLocations
+    Hanse.ServiceLocations
     Hanse.ControllerList Hanse.DatacenterTraffic Hanse.KubernetesClusterList Hanse.RoutableInstances
     Hanse.VirtualUpstreams Health.ChecksInState Health.NodeChecks Health.ServiceChecks Health.ServiceNodes
     Internal.CatalogOverview Internal.EventFire Internal.ExportedPeeredServices Internal.ExportedServicesForPeer

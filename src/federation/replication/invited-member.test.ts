@@ -332,6 +332,12 @@ test("a local token reads the primary's intentions and applied entries as it may
   const { SecretID: Token } = await newToken({ Local: true }, dc3, LOCAL)
   const Check = { SourceName: 'a', DestinationName: 'payroll' }
   const Match = { Type: 'destination', Entries: [{ Name: 'payroll' }] }
+  const { Entry } = await call(dc3, 'ConfigEntry.Get', {
+    Datacenter: 'dc1',
+    Kind: 'service-intentions',
+    Name: 'payroll',
+    Token: LOCAL,
+  })
   const reads = {
     'Intention.Check': { Check },
     'Intention.Get': { Exact: Check },
@@ -339,6 +345,7 @@ test("a local token reads the primary's intentions and applied entries as it may
     'DiscoveryChain.Get': { Name: 'payroll' },
     'ConfigEntry.ResolveServiceConfig': { Name: 'payroll' },
     'Hanse.PortProtocols': { ServiceName: 'payroll' },
+    'Hanse.EntryResources': { Entry },
   }
   for (const [name, args] of Object.entries(reads)) {
     const ask = (Token: string, Datacenter = 'dc1') => call(dc3, name, { ...args, Datacenter, Token })
