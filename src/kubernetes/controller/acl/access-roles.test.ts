@@ -79,6 +79,22 @@ test('a token lasts an hour, and only the primary’s is global', async () => {
   }
 })
 
+test('the primary’s viewer reads a member’s own intentions, and an anonymous client does not', async () => {
+  const body = { Kind: 'service-intentions', Name: 'pay', Sources: [{ Name: 'shop', Action: 'allow' }] }
+  await dc2.client.expect('PUT', '/v1/local-config', { body })
+  const viewer = await loggedIn(dc1, 'viewer')
+  const anonymous = dc1.as('')
+  clients.push(anonymous)
+  for (const [read, query, answer] of [
+    ['check', { dc: 'dc2', source: 'shop', destination: 'pay' }, /"Allowed":true/],
+    ['match', { dc: 'dc2', by: 'destination', name: 'pay' }, /"SourceName":"shop"/],
+  ] as const) {
+    const path = `/v1/connect/intentions/${read}`
+    assert.match(String((await viewer.expect('GET', path, { query })).body), answer)
+    assert.equal((await anonymous.request('GET', path, { query })).status, 403)
+  }
+})
+
 test('the primary leaves a policy that a merge has scoped to another datacenter, and makes its own', async () => {
   const { ID, Name, Description, Rules } = await dc1.client.get(aclPolicyResource('hanse-viewer'))
   await dc1.client.expect('PUT', `/v1/acl/policy/${ID}`, {
