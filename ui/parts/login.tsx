@@ -70,7 +70,7 @@ function LoggedIn() {
   )
 }
 
-/** Warns that other datacenters treat a local token as anonymous, because their lists then look complete but may not be. */
+/** Warns that other datacenters may treat a local token as anonymous, because their lists then only look complete. */
 export function LocalTokenBanner() {
   const { value } = useLiveQuery<OwnToken>(currentAclToken.value === '' ? undefined : TOKEN_SELF_PATH)
   const { datacenter, page, query } = currentRoute.value
@@ -79,7 +79,7 @@ export function LocalTokenBanner() {
   return (
     <p class="banner" role="note">
       <span>
-        Your token is local to <bdi>{serverInfo.datacenter}</bdi>. Other datacenters treat you as anonymous, so this
+        Your token is local to <bdi>{serverInfo.datacenter}</bdi>. Other datacenters may treat you as anonymous, so this
         page may be incomplete. To see everything, open the UI of that datacenter’s own servers.
       </span>
     </p>
