@@ -18,6 +18,7 @@ import {
   NAMESPACES,
   proxyDefaults,
 } from './manifests.ts'
+import type { MeshEvent, Step } from './mesh-event.ts'
 import { HANG_MS } from './pods/protocol.ts'
 import { partitionServer } from './server-partition.ts'
 import {
@@ -32,34 +33,6 @@ const OUTAGE_MS = HANG_MS + 10_000
 /** How long callers in another datacenter wait before they use a new subset. */
 const REMOTE_SUBSET_MS = 10_000
 const ALLOWED = { caller: 'allow', guest: 'allow' } as const
-
-/**
- * One change. The suite waits until the clusters have settled after it.
- *
- * @param checkDeny - checks that a new deny takes effect now, and removes it again
- */
-export type Step = (federation: Federation, random: Random, checkDeny: () => Promise<void>) => unknown
-
-/** Something that happens to a running mesh. */
-export interface MeshEvent {
-  /** The row's title in the table of results. */
-  readonly title: string
-  readonly steps: readonly Step[]
-  /** Changes that are not judged. The callers reconnect after each. */
-  readonly setUp?: (federation: Federation) => void
-  readonly tearDown?: (federation: Federation) => void
-  /** The cluster whose callers use the mode `remote`. */
-  readonly bypassesOwnGateways?: Context
-  /** Calls may fail, but hardly more than without the mesh. */
-  readonly isOutage?: boolean
-  /** Whether the outage leaves some routes no instance at all. */
-  readonly stopsAllCalls?: boolean
-  readonly killsContainers?: boolean
-  /** How many filter chains of one Envoy may come and go within a step. */
-  readonly briefChains?: number
-  /** The drains that the manual announces. */
-  readonly expectedDrains?: RegExp
-}
 
 const apply =
   (...items: object[]): Step =>

@@ -3,9 +3,9 @@
  * Callers in `dc1` use the mode `local`, and those in `dc2` the mode `remote`.
  */
 import assert from 'node:assert/strict'
-import type { MeshEvent, Step } from './events.ts'
 import type { Federation } from './federation.ts'
 import { CONTEXTS, type Context, proxyDefaults } from './manifests.ts'
+import type { MeshEvent, Step } from './mesh-event.ts'
 
 const REMOTE = proxyDefaults({ meshGateway: { mode: 'remote' } })
 /** The grace period of a gateway that does not wait. */

@@ -2,8 +2,8 @@
  * Judges what the callers observed during an event, and formats the results.
  */
 import type { Route } from './callers.ts'
-import type { MeshEvent } from './events.ts'
 import type { Pod } from './federation.ts'
+import type { MeshEvent } from './mesh-event.ts'
 import { HANG_MS, type Incident, type Report } from './pods/protocol.ts'
 
 /** How soon after an outage the calls through a tunnel must succeed again. */

@@ -3,8 +3,8 @@
  */
 import { HANSE_VERSION } from '#base'
 import { previousProgram, previousVersion, rollBack, untilRunning } from '../kube/previous-release.ts'
-import type { MeshEvent, Step } from './events.ts'
 import { CONTEXTS, type Context } from './manifests.ts'
+import type { MeshEvent, Step } from './mesh-event.ts'
 
 const upgrade =
   (context: Context): Step =>
