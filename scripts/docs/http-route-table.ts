@@ -630,7 +630,10 @@ export const ROUTE_SECTIONS: Readonly<Record<string, Readonly<Record<string, Rou
       MESH_READ,
     ],
     'GET /v1/internal/troubleshoot/chain/:service': ["Explains a service's discovery chain.", 'service:read'],
-    'GET /v1/internal/troubleshoot/failover': ['Checks every failover target.', 'service:read'],
+    'GET /v1/internal/troubleshoot/failover': [
+      'Checks every failover target.',
+      'service:read, and query:read for prepared queries',
+    ],
   },
   'Internal: web UI': {
     'GET /': ['Redirects to `/ui/`. This route and the next three exist only if the web UI is enabled.', 'none'],

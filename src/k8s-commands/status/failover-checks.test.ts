@@ -97,8 +97,10 @@ test('in one datacenter, each fault of a standby is reported, and none fails the
   assert.match(await trace(), /^warning intention: calls cannot fail over to spare in dc1: no intention allows web/m)
   await dc1.allow('spare', { Name: 'web', Action: 'allow' })
   await dc1.finds(/^ok failover: 1 of 1 targets would take the calls of the last hour$/)
-  const silent = (await checkFailoverTargets(dc1.client)).at(-1)
-  assert.match(silent?.text ?? '', /^not checked: callers with an instance that reports no traffic: api, spare/)
+  await eventually('the silent proxies are named', async () => {
+    const silent = (await checkFailoverTargets(dc1.client)).at(-1)
+    assert.match(silent?.text ?? '', /^not checked: callers with an instance that reports no traffic: api, spare/)
+  })
   assert.deepEqual(await checkWithHangingQueries(context, server), ['1 failover: the check took over 40 s'])
 
   await dc1.failover('api', { Targets: [{ Service: 'sprae' }, { Service: 'spare' }] })
