@@ -65,7 +65,7 @@ export const OF_ONE_CLUSTER = kubeTests(
   'login',
 )
 
-/** Tests that need no cluster. They use the CPU time that the other tests leave while they wait for pods. */
+/** Tests that need no cluster. */
 export const OF_NO_CLUSTER = kubeTests(
   'admission',
   'newest-kubernetes',

@@ -69,14 +69,15 @@ async function runInUsualClusters(wanted, { contexts, onResult }) {
   const ofNone = OF_NO_CLUSTER.filter((file) => files.includes(file))
   const ofTwo = files.filter((file) => ![...ofNone, ...ofOne, ...ofThree].includes(file))
   const envOf = (place) => ({ HANSE_KUBE_CONTEXTS: names[place] })
-  // Both groups use the program, so neither may build it.
+  // Files that run side by side use the program, so none may build it.
   process.env.HANSE_PROGRAM ??= await buildRelease()
-  const beside = runTests(eachAlone(ofNone), { concurrency: 1, isQuiet: true, onResult })
+  // Not beside an installation, where Helm's rendering starves the servers until they lose their leases.
+  const withoutCluster = await runTests(eachAlone(ofNone), { concurrency: 2, isQuiet: true, onResult })
   let totals = added(
     await runTests(eachAlone(ofTwo), { concurrency: 1, onResult }),
     await runTests(eachAlone(ofOne), { concurrency: Math.min(names.length, ofOne.length), envOf, onResult }),
   )
-  totals = added(totals, await beside)
+  totals = added(totals, withoutCluster)
   if (ofThree.length > 0) {
     const three = await prepareClusters(contexts, [...names, 'dc3'])
     if (three.problem) conclude(totals, 'node scripts/suite.mjs')
