@@ -116,6 +116,6 @@ export function withCallerIP(config: ProxyConfig, resources: ProxyResources): Pr
   return {
     ...resources,
     clusters,
-    listeners: [exit, ...unsentListeners(resources.clusters), ...listeners],
+    listeners: [exit, ...unsentListeners(config, resources.clusters), ...listeners],
   }
 }

@@ -90,7 +90,7 @@ const STAGES: readonly ProxyStage[] = [
       // After all HTTP filters are final, because open connections obey the copies of the policies that this stage makes.
       withRouteRbac,
       // After the inbound routes have moved to RDS.
-      when(({ envoy }) => envoy.gracefulTermination, [withTermination]),
+      withTermination,
       (config, resources, context) =>
         usesLanes(config, context.envoy)
           ? withLanes(config, resources, context)

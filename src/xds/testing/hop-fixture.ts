@@ -36,7 +36,7 @@ export const withoutServerSettings = <T extends object>(cluster: T): T =>
 /** Returns a resource without the retries of refused requests. */
 export const withoutRefusalRetries = <T extends object>(resource: T): T =>
   JSON.parse(JSON.stringify(resource), (key, value) => {
-    if (key === 'retriable_headers' || (key === 'response_headers_to_remove' && value[0] === REFUSED_HEADER))
+    if (key === 'retriable_headers' || (key.endsWith('_headers_to_remove') && value.includes(REFUSED_HEADER)))
       return undefined
     return key === 'retry_on' ? value.split(`,${REFUSAL_CONDITIONS}`)[0] : value
   })

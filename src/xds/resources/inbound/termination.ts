@@ -29,7 +29,10 @@ const withoutMarker = (route: Route): Route => ({
   response_headers_to_remove: [...(route.response_headers_to_remove ?? []), REFUSED_HEADER],
 })
 
-/** Adds the refusal to each inbound route table of a sidecar, and the cluster that reports the termination. */
+/**
+ * Adds the refusal to each inbound route table of a sidecar, and the cluster that reports the termination. An Envoy that
+ * Consul started has no hook, and only removes the marker: its callers cannot tell it from other sidecars.
+ */
 export function withTermination(
   config: ProxyConfig,
   resources: ProxyResources,
@@ -41,12 +44,13 @@ export function withTermination(
     const [host, ...others] = table.virtual_hosts ?? []
     const port = ports.get(host?.routes?.at(-1)?.route?.cluster ?? '')
     if (!port || !host?.routes) return table
-    const own = { ...host, routes: [refusal(port), ...host.routes.map(withoutMarker)] }
+    const refusals = envoy.gracefulTermination ? [refusal(port)] : []
+    const own = { ...host, routes: [...refusals, ...host.routes.map(withoutMarker)] }
     const translates = envoy.retryListeners && envoy.preservesCallerIP
-    return { ...table, virtual_hosts: [translates ? translatingUnsent(own) : own, ...others] }
+    return { ...table, virtual_hosts: [translates ? translatingUnsent(config, own) : own, ...others] }
   }
   const routes = resources.routes.map(withRefusal)
-  if (!podFactsIn(config.Config).isTerminating) return { ...resources, routes }
+  if (!envoy.gracefulTermination || !podFactsIn(config.Config).isTerminating) return { ...resources, routes }
   const marker = buildCluster('internal', { name: TERMINATING_CLUSTER, endpoints: [] })
   return { ...resources, routes, clusters: [...resources.clusters, marker] }
 }

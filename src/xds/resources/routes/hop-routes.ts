@@ -43,6 +43,8 @@ export const withRefusalRetries = (table: RouteConfiguration): RouteConfiguratio
     const retry_on = [policy.retry_on, REFUSAL_CONDITIONS, ...missing].join()
     return [{ ...each, route: { ...each.route, retry_policy: { ...policy, retry_on, retriable_headers: REFUSED } } }]
   }),
+  // An application that reflects its request's headers would otherwise write the marker for any client.
+  request_headers_to_remove: [...(table.request_headers_to_remove ?? []), REFUSED_HEADER],
   // An application that proxies the response would otherwise pass the marker on, and have its own request repeated.
   response_headers_to_remove: [...(table.response_headers_to_remove ?? []), REFUSED_HEADER],
 })
