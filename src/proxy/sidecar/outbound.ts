@@ -285,11 +285,7 @@ export class OutboundListeners {
     this.#unreachable.failed(to)
     const targets = this.#current?.proxyConfig.Clusters.find(({ Name }) => Name === to.cluster)?.Targets ?? []
     // A gateway chooses an instance for each connection.
-    const hasOther =
-      to.target.Gateway !== 'none' ||
-      targets.some((target) =>
-        target.Endpoints.some((endpoint) => endpoint.Healthy && !this.#unreachable.isAvoided({ target, endpoint })),
-      )
+    const hasOther = this.#unreachable.offerAnother(to, targets) || to.target.Gateway !== 'none'
     if (hasOther) this.#refusing.add(socket)
     return hasOther
   }

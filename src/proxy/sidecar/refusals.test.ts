@@ -68,7 +68,7 @@ async function application(protocol: string) {
   server.on('connection', (socket) => {
     crash = () => socket.destroy()
   })
-  return { seen, port: await listening(server) }
+  return { seen, server, port: await listening(server) }
 }
 
 for (const protocol of ['http', 'http2']) {
@@ -109,4 +109,17 @@ test('a refused HTTP/1.1 request without a body reaches another instance, once',
   const down = [await instance('http', await freePort(), 0), await instance('http', await freePort())]
   const post = client(context, 'http', await caller('http', ...down, await instance('http', port)))
   assert.deepEqual([await post(), seen], ['200', ['/']])
+})
+
+test('a refused request reaches an instance that has returned, although that is still avoided', async (context) => {
+  const [first, second] = [await application('http'), await application('http')]
+  const port = await caller('http', await instance('http', first.port), await instance('http', second.port))
+  const post = client(context, 'http', port)
+  await once(first.server.close(), 'close')
+  assert.deepEqual([await post(), second.seen], ['200', ['/']])
+  await once(first.server.listen(first.port, LOOPBACK), 'listening')
+  await once(second.server.close(), 'close')
+  // The first request can meet the close of the idle connection, and may then have arrived.
+  await post()
+  assert.deepEqual([await post(), first.seen.at(-1)], ['200', '/'])
 })

@@ -38,6 +38,20 @@ export class UnreachableEndpoints {
     return (this.#avoided.get(addressOf(attempt)) ?? 0) > this.#clock.nowMs()
   }
 
+  /**
+   * Returns whether the targets have another healthy endpoint than the one that has failed. If all of those are avoided,
+   * ends the penalty of the one that failed longest ago, because it is the most likely to have recovered.
+   */
+  offerAnother(failed: DialAttempt, targets: readonly ResolvedTarget[]): boolean {
+    const others = healthyIn(targets)
+      .map(addressOf)
+      .filter((address) => address !== addressOf(failed))
+    if (others.length === 0) return false
+    const untilMs = (address: string) => this.#avoided.get(address) ?? 0
+    this.#avoided.delete(others.reduce((oldest, address) => (untilMs(address) < untilMs(oldest) ? address : oldest)))
+    return true
+  }
+
   isUnreachable({ Name }: ResolvedTarget): boolean {
     return this.#targets.has(Name)
   }
@@ -48,15 +62,15 @@ export class UnreachableEndpoints {
    */
   forgetUnhealthy({ Clusters }: BuiltInSidecarConfig): void {
     if (this.#avoided.size === 0 && this.#targets.size === 0) return
-    const targets = Clusters.flatMap(({ Targets }) => Targets)
-    const healthy = targets.flatMap((target) =>
-      target.Endpoints.flatMap((endpoint) => (endpoint.Healthy ? [{ target, endpoint }] : [])),
-    )
+    const healthy = healthyIn(Clusters.flatMap(({ Targets }) => Targets))
     const [addresses, names] = [new Set(healthy.map(addressOf)), new Set(healthy.map(({ target }) => target.Name))]
     for (const address of this.#avoided.keys()) if (!addresses.has(address)) this.#avoided.delete(address)
     for (const name of this.#targets) if (!names.has(name)) this.#targets.delete(name)
   }
 }
+
+const healthyIn = (targets: readonly ResolvedTarget[]): DialAttempt[] =>
+  targets.flatMap((target) => target.Endpoints.flatMap((endpoint) => (endpoint.Healthy ? { target, endpoint } : [])))
 
 /** Returns the map key for an endpoint. The key includes the SNI, because one gateway address serves many targets. */
 function addressOf({ target, endpoint }: DialAttempt): string {
