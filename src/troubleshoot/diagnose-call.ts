@@ -17,6 +17,7 @@ import {
   sidecarRegistrationOf,
 } from './diagnose-service.ts'
 import { diagnoseSidecars, doubtAboutSidecars } from './diagnose-sidecar.ts'
+import { diagnoseSplit, type LegDiagnosis } from './diagnose-split.ts'
 import { diagnoseMeshGateways, diagnoseTargetHealth, healthyInstancesOf } from './diagnose-target.ts'
 import { diagnoseTraffic } from './diagnose-traffic.ts'
 import { type DialedAddress, dialedAddressesOf } from './dialed-addresses.ts'
@@ -38,6 +39,7 @@ import {
   brokenHop,
   doubted,
   type HopDiagnosis,
+  type HopName,
   observed,
   SEE_FEDERATION_STATUS,
   shellQuote,
@@ -97,9 +99,8 @@ export function diagnoseCall(facts: CallFacts): CallDiagnosis {
   // The caller's sidecar chooses the way and the instances, so an outdated one may still have both.
   const doubt = doubtAboutSidecars(facts.caller, endpoints, concernsCaller(facts))
   const routeDoubt = facts.unreadableRoutes ? 'a Gateway API route may send the call to another service' : ''
-  const ofClusters = facts.clusters
-    .flatMap((way) => clusterHops(facts, way))
-    .map((hop) => (hop.Name === 'intention' ? hop : doubted(hop, routeDoubt)))
+  const split = diagnoseSplit(facts.clusters.flatMap((way) => diagnoseCluster(facts, way) ?? []))
+  const ofClusters = split.hops.map((hop) => (hop.Name === 'intention' ? hop : doubted(hop, routeDoubt)))
   const ofWay = [...routingHops(facts), ...ofClusters]
   const isWayOnly = (hop: HopDiagnosis) =>
     hop.Name !== 'intention' && hop.Name !== 'certificate' && hop.Evidence === 'inferred'
@@ -117,7 +118,7 @@ export function diagnoseCall(facts: CallFacts): CallDiagnosis {
   const isChecked = !facts.routed && !isOfPeer && !found.some(({ State }) => State === 'broken')
   const Hops = [
     ...found,
-    ...(isChecked ? proxyConfigHops(facts).map(observed) : []),
+    ...(isChecked ? proxyConfigHops(facts, split.used).map(observed) : []),
     ...distinct(diagnoseRateLimits(facts)),
     traffic,
   ]
@@ -247,12 +248,16 @@ function chainHops({ question, chain, clusters: ways, protocol, ports }: CallFac
   ]
 }
 
+/** The hops that say why a target has no healthy instance. */
+const ABSENCE_HOPS: readonly HopName[] = ['registration', 'sidecar', 'endpoints', 'peering']
+
 /**
  * Diagnoses one Envoy cluster. Checks the target that receives the traffic, which is the first target in failover order
  * that has a healthy instance. A fault of a later target does not affect the call, so it is a warning.
  */
-function clusterHops(facts: CallFacts, { targets, allTargets }: ClusterFacts): readonly HopDiagnosis[] {
+function diagnoseCluster(facts: CallFacts, way: ClusterFacts): LegDiagnosis | undefined {
   const { status, question } = facts
+  const { targets, allTargets } = way
   const ends = allTargets.map((target) => {
     const own = targets.find((each) => each.target === target)
     const isHealthy = own ? healthyInstancesOf(own).length > 0 : isImportHealthy(status, target)
@@ -261,10 +266,14 @@ function clusterHops(facts: CallFacts, { targets, allTargets }: ClusterFacts): r
       : diagnosePeerTarget(status, target, question.source, question.datacenter)
     const fault = hops.find(({ State }) => State === 'broken')
     const health = own && diagnoseTargetHealth(own)
-    return { name: describeTarget(target), isHealthy, hops, fault, health }
+    const isEmpty = !isHealthy && (!own || ('value' in own.chosen && !own.chosen.isPartial))
+    const absence = hops.find(({ Name, State }) => State === 'broken' && ABSENCE_HOPS.includes(Name)) ?? fault
+    return { name: describeTarget(target), isHealthy, isEmpty, hops, fault, health, absence }
   })
   const [first] = ends
-  if (!first) return []
+  if (!first) return undefined
+  const emptiness = ends.every(({ isEmpty }) => isEmpty) ? first.absence : undefined
+  const leg = { way, name: first.name, emptiness }
   const end = ends.find(({ isHealthy }) => isHealthy) ?? first
   const standbys = ends.filter((each) => each !== first && each !== end)
   const unusable = standbys.flatMap(({ name, fault }) =>
@@ -272,15 +281,12 @@ function clusterHops(facts: CallFacts, { targets, allTargets }: ClusterFacts): r
   )
   if (end !== first) {
     const text = `${first.name} has no healthy instance: calls fail over to ${end.name}`
-    return [
-      warningHop('endpoints', text, { Hint: (first.health ?? first.fault)?.Text ?? '' }),
-      ...end.hops,
-      ...unusable,
-    ]
+    const failover = warningHop('endpoints', text, { Hint: (first.health ?? first.fault)?.Text ?? '' })
+    return { ...leg, hops: [failover, ...end.hops, ...unusable] }
   }
   const hidden = end.isHealthy ? undefined : standbys.find(({ health, fault }) => health?.State === 'unknown' && !fault)
   const doubt = hidden ? `calls may fail over to ${hidden.name}, which cannot be checked` : ''
-  return [...end.hops.map((hop) => doubted(hop, doubt)), ...unusable]
+  return { ...leg, hops: [...end.hops.map((hop) => doubted(hop, doubt)), ...unusable] }
 }
 
 function trustHops({ question: { datacenter }, authority }: CallFacts, end: TargetFacts): readonly HopDiagnosis[] {
@@ -297,6 +303,8 @@ function targetHops(facts: CallFacts, end: TargetFacts): readonly HopDiagnosis[]
   if (facts.external && end.target.Datacenter === facts.question.datacenter)
     return [allowed, ...diagnoseTerminatingGateways(facts.external, end)]
   const registered = diagnoseRegistration(end.service)
+  // A service can inherit intentions from its pods, so without instances a denial may be only a consequence.
+  if (registered.some(({ Code }) => Code === 'NOT_IN_MESH')) return [...gateways, ...registered, allowed]
   if (!hasNoBlockingHop(registered)) return [allowed, ...gateways, ...registered]
   const health = diagnoseTargetHealth(end)
   if (health.State !== 'works') return [allowed, ...gateways, ...registered, health]
@@ -309,7 +317,10 @@ function targetHops(facts: CallFacts, end: TargetFacts): readonly HopDiagnosis[]
  * Checks that the source service's proxy has received the endpoints. A proxy receives only the endpoints that its ACL
  * token may read.
  */
-function proxyConfigHops({ question, caller, upstreamId, clusters: ways }: CallFacts): readonly HopDiagnosis[] {
+function proxyConfigHops(
+  { question, caller, upstreamId }: CallFacts,
+  ways: readonly ClusterFacts[],
+): readonly HopDiagnosis[] {
   const { source, destination } = question
   const proxies = fetchedValueOr(caller.proxies, undefined)?.Proxies ?? []
   const received = proxies.flatMap((proxy) => {

@@ -6,7 +6,7 @@ import { test } from 'node:test'
 import { FederationStatus } from '#client'
 import { CheckServiceNode, DiscoveryTarget, NodeService } from '#codec'
 import { TunnelTopology } from '#mesh'
-import { diagnoseGatewayPath } from './diagnose-target.ts'
+import { diagnoseGatewayPath, diagnoseTargetHealth } from './diagnose-target.ts'
 import { diagnosePeerTarget } from './peers/diagnose-peering.ts'
 
 const HEALTH = { open: { Healthy: true }, closed: { LastError: 'refused' }, unknown: { Unknown: ['Healthy'] } }
@@ -20,9 +20,9 @@ const statusOf = (json: object) => ({
   isPartial: false,
 })
 
-function pathTo(states: readonly Health[], Problems: readonly object[] = []): string {
+function pathTo(states: readonly Health[], Problems: readonly object[] = [], addressAt = hostAt): string {
   const dc2 = states.map((_, at) =>
-    CheckServiceNode.of({ Service: NodeService.of({ Address: hostAt(at), Port: 443 }) }),
+    CheckServiceNode.of({ Service: NodeService.of({ Address: addressAt(at), Port: 443 }) }),
   )
   const gateways = { value: { dc2 }, isPartial: false }
   const facts = {
@@ -48,6 +48,20 @@ test('a datacenter that still responds cannot be reached if its gateways accept 
   assert.match(pathTo(['open', 'closed']), /^warning: some mesh gateways of dc2 .*: 192.0.2.2:443$/)
   assert.equal(pathTo(['closed', 'closed']), 'broken: no mesh gateway of dc2 is reachable from dc1: refused')
   assert.match(pathTo(['open'], [{ Code: 'DATACENTER_SILENT' }]), /^broken: new connections to dc2 fail$/m)
+})
+
+test('an address that gateways share is listed once', () => {
+  assert.match(
+    pathTo(['open', 'open'], [], () => hostAt(0)),
+    /gateways of dc2: 192.0.2.1:443$/,
+  )
+})
+
+test('a service without instances has no subset to blame', () => {
+  const none = { value: [], isPartial: false }
+  const service = { name: 'api', datacenter: 'dc1', instances: none, meshEndpoints: none }
+  const target = DiscoveryTarget.of({ Service: 'api', Datacenter: 'dc1' })
+  assert.equal(diagnoseTargetHealth({ target, chosen: none, service }).Text, 'api in dc1 has no instance')
 })
 
 test("a peer's closed gateways outweigh the health that it announces", () => {

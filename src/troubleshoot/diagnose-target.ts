@@ -30,6 +30,7 @@ import {
   warningHop,
   workingHop,
 } from './hop.ts'
+import { describeTarget } from './peers/peer-names.ts'
 import { findUpstream } from './upstream.ts'
 
 const MAX_OUTPUT_CHARACTERS = 200
@@ -48,11 +49,12 @@ export function healthyInstancesOf({ target, chosen }: TargetHealthFacts): reado
 export function diagnoseTargetHealth(facts: TargetHealthFacts): HopDiagnosis {
   const { target, chosen, service, ownResolverIn } = facts
   const { Service: name, Datacenter, ServiceSubset, Subset } = target
-  const where = `${name} in ${Datacenter}`
+  const where = describeTarget(target)
   if (!('value' in chosen)) return diagnoseFailedQuery('endpoints', `the health of ${where}`, chosen)
   if (chosen.value.length === 0) {
     if (chosen.isPartial) return unknownHop('endpoints', `the instances of ${where} are not visible with this token`)
-    const text = `no instance of ${where} matches subset "${ServiceSubset}" (${Subset.Filter})`
+    if (Subset.Filter === '') return brokenHop('endpoints', `${where} has no instance`, { Code: 'NOT_IN_MESH' })
+    const text = `no instance of ${name} in ${Datacenter} matches subset "${ServiceSubset}" (${Subset.Filter})`
     const local = ownResolverIn === undefined ? '' : ` -local -datacenter ${shellQuote(ownResolverIn)}`
     const Command = `hanse config read${local} -kind service-resolver -name ${shellQuote(name)}`
     return brokenHop('endpoints', text, {
@@ -216,7 +218,8 @@ function gatewayHop(facts: PathFacts, hop: GatewayHop, theirs: GatewaysByDatacen
     })
   }
   const healthy = known.filter((gateway) => isHealthy(gateway, false))
-  const names = (all: readonly CheckServiceNode[]) => all.map((each) => addressOf(each, side)).join(', ')
+  // Gateways behind one load balancer share their WAN address.
+  const names = (all: readonly CheckServiceNode[]) => [...new Set(all.map((each) => addressOf(each, side)))].join(', ')
   if (healthy.length === 0) {
     const text = `no mesh gateway of ${of} is healthy: ${names(known)}`
     return observed(brokenHop('gateway', text, { Code: 'GATEWAY_DOWN', Hint: `start it in ${of}`, Command }))

@@ -129,6 +129,10 @@ export interface TargetFacts {
 /** One cluster that the call may be routed to, with its targets in failover order. */
 export interface ClusterFacts {
   readonly cluster: string
+  /** The configured fraction of the calls, from 0 to 1. */
+  readonly share: number
+  /** The index of the Gateway API route's backend, or 0. Clusters with the same one are the legs of one splitter. */
+  readonly backend: number
   /** Without the targets in cluster peers, which `status` describes. */
   readonly targets: readonly TargetFacts[]
   readonly allTargets: readonly DiscoveryTarget[]

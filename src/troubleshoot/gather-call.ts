@@ -23,6 +23,7 @@ import { fetchEgressFacts } from './egress/gather-egress.ts'
 import {
   type CallDiagnosisQuery,
   type CallFacts,
+  type ClusterFacts,
   type FetchResult,
   fetchedValueOr,
   type PathFacts,
@@ -113,18 +114,19 @@ export async function gatherCallFacts(
   const unreadableRoutes = whyRoutesAreIgnored(caller) ? undefined : routes?.unreadable
   const routed = whyRoutesAreIgnored(caller) ? undefined : matchCallToRoute(routedPorts, question.request)
   const backends = (routed?.backends ?? []).filter(({ ClusterSet }) => !ClusterSet).slice(0, MAX_CLUSTERS)
-  const ofBackends = backends.map(async ({ Service: destination }) => {
+  const ofBackends = backends.map(async ({ Service: destination, share }, at) => {
     const backend = { ...question, destination, target: '' }
     const { chain: own } = await fetchUpstreamChain(client, backend, { sidecar: undefined, trustDomain })
     // Skip the service-router in the backend's discovery chain, because the Gateway API route replaces that router.
-    return 'value' in own ? clustersFrom(own.value, firstChainNodeAfterRouter({ Chain: own.value })) : []
+    const legs = 'value' in own ? clustersFrom(own.value, firstChainNodeAfterRouter({ Chain: own.value })) : []
+    return legs.map((leg) => ({ ...leg, share: share * leg.share, backend: at }))
   })
   const ofEntries = 'value' in chain && !routed && !toPeer ? findClustersForRequest(chain.value, question) : []
-  const ofPeer = toPeer ? [{ cluster: upstreamId, targets: [toPeer.target] }] : []
+  const ofPeer = toPeer ? [{ cluster: upstreamId, share: 1, backend: 0, targets: [toPeer.target] }] : []
   const found = [...ofPeer, ...ofEntries, ...(await Promise.all(ofBackends)).flat()]
     .slice(0, MAX_CLUSTERS)
-    .map(({ cluster, targets }) => ({
-      cluster,
+    .map(({ targets, ...way }) => ({
+      ...way,
       allTargets: targets,
       targets: targets.filter(({ Peer }) => Peer === ''),
     }))
@@ -191,8 +193,7 @@ export async function tunnelFacts(
   return { topology, hubStatus: hub === datacenter ? status : await client.federationStatus(hub) }
 }
 
-interface RoutedCluster {
-  readonly cluster: string
+interface RoutedCluster extends Pick<ClusterFacts, 'cluster' | 'share' | 'backend'> {
   readonly targets: readonly DiscoveryTarget[]
 }
 
@@ -207,19 +208,24 @@ export function findClustersForRequest(
   return clustersFrom(chain, isL7Protocol(chain.Protocol) ? applyChainRouter(chain, request).node : chain.StartNode)
 }
 
-function clustersFrom(chain: CompiledDiscoveryChain, start: string): readonly RoutedCluster[] {
+/** Returns the clusters behind a splitter or resolver node that have a weight, the heaviest first. */
+export function clustersFrom(chain: CompiledDiscoveryChain, start: string): readonly RoutedCluster[] {
   const nodes = chain.Nodes ?? {}
   const splits = nodes[start]?.Splits?.flatMap((split) => (split && split.Weight > 0 ? [split] : []))
-  const ends = splits?.toSorted((one, other) => other.Weight - one.Weight).map(({ NextNode }) => NextNode) ?? [start]
-  return [...new Set(ends)].slice(0, MAX_CLUSTERS).flatMap((end) => {
-    const resolver = nodes[end]?.Resolver
-    const ids = resolver ? [resolver.Target, ...(resolver.Failover?.Targets ?? [])] : []
-    const targets = ids.flatMap((id) => chain.Targets?.[id] ?? [])
-    const [first] = targets
-    if (!first) return []
-    const prefix = chain.CustomizationHash === '' ? '' : `${chain.CustomizationHash}~`
-    return [{ cluster: `${prefix}${first.Name}`, targets }]
-  })
+  const shares = new Map<string, number>()
+  for (const { NextNode, Weight } of splits ?? [{ NextNode: start, Weight: 100 }])
+    shares.set(NextNode, (shares.get(NextNode) ?? 0) + Weight / 100)
+  return [...shares]
+    .sort(([, one], [, other]) => other - one)
+    .flatMap(([end, share]) => {
+      const resolver = nodes[end]?.Resolver
+      const ids = resolver ? [resolver.Target, ...(resolver.Failover?.Targets ?? [])] : []
+      const targets = ids.flatMap((id) => chain.Targets?.[id] ?? [])
+      const [first] = targets
+      if (!first) return []
+      const prefix = chain.CustomizationHash === '' ? '' : `${chain.CustomizationHash}~`
+      return [{ cluster: `${prefix}${first.Name}`, share, backend: 0, targets }]
+    })
 }
 
 async function serviceFacts(

@@ -39,5 +39,5 @@ export interface RouteMatchResult {
   /** The route rule that matches the request, or undefined if none matches. */
   readonly rule: RouteTableEntry | undefined
   /** The rule's valid backends, in descending order of weight. Empty for a redirect rule. */
-  readonly backends: readonly GatewayTarget[]
+  readonly backends: readonly (GatewayTarget & { readonly share: number })[]
 }

@@ -34,7 +34,12 @@ export function matchCallToRoute(
   if (!port) return undefined
   const rule = port.routes.find(({ Match }) => matches(Match, request))
   const backends = (rule && !rule.Filters.Redirect ? rule.Backends : []).toSorted((a, b) => b.Weight - a.Weight)
-  return { port, rule, backends: backends.flatMap(({ Upstream }) => port.targets.get(Upstream) ?? []) }
+  const total = backends.reduce((sum, { Weight }) => sum + Weight, 0)
+  const valid = backends.flatMap(({ Upstream, Weight }) => {
+    const target = port.targets.get(Upstream)
+    return target ? { ...target, share: Weight / total } : []
+  })
+  return { port, rule, backends: valid }
 }
 
 function matches({ Path, Method, Headers, Query }: GatewayRouteMatch, request: MatchableRequest): boolean {
