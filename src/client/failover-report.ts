@@ -1,5 +1,5 @@
 /**
- * The servers' answer to whether a datacenter's failovers would work now.
+ * The servers' answer to whether a datacenter's failovers would work now, and which backends are missing.
  */
 import { type Infer, string, struct } from '#codec'
 import type { ApiResource } from './resources.ts'
@@ -17,6 +17,8 @@ export type FailoverTargetDiagnosis = Infer<typeof FailoverTargetDiagnosis>
 
 const FailoverReport = struct('FailoverReport', {
   Targets: nonNullList(FailoverTargetDiagnosis),
+  /** The backends of splits and routes that have no healthy instance. `Subject` is as in "split of api". */
+  Backends: nonNullList(FailoverTargetDiagnosis),
   /** Names what may have further failovers, and why it was not checked. */
   Unchecked: nonNullList(string),
 })

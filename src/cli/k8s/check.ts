@@ -19,7 +19,7 @@ accepts its xDS configuration, and matches the sidecar that would be injected in
 in Init, pods that should have a sidecar but have none, pods whose service name does not include their namespace yet, and
 service names that several namespaces share. Warns of callers outside the mesh that sidecars refuse. Finds NetworkPolicies that
 block a connection that Hanse needs, and prints the missing rules. Finds intentions that protect nothing,
-allows whose resource no longer exists, and failovers that would not work. Suggests a fix for each problem.
+allows whose resource no longer exists, missing backends of splits and routes, and failovers that would not work. Suggests a fix for each problem.
 
 With -preview, examines one namespace instead, which need not have joined the mesh: lists each workload's identity, each
 port's protocol, and what breaks in the mesh.`,

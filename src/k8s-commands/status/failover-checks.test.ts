@@ -1,5 +1,5 @@
 /**
- * Tests what `hanse k8s check` and a trace say about failovers, with real servers in two datacenters.
+ * Tests what `hanse k8s check` and a trace say about failovers and missing backends, with real servers in two datacenters.
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
@@ -138,6 +138,78 @@ test('in one datacenter, each fault of a standby is reported, and none fails the
   await dc1.finds(/^warning .*: not checked: the intentions of peer "east" cannot be seen from here$/)
 
   await dc1.finds(/^warning failover: not checked: the config entries that the token may not read/, dc1.clientWith(''))
+})
+
+test('a missing backend is named, and is a problem only if calls fail', async (context) => {
+  const { dc1 } = await startPrimary(context)
+  const split = (Name: string, ...Splits: object[]) => dc1.put('config', { Kind: 'service-splitter', Name, Splits })
+  const route = (Name: string, Destination: object) =>
+    dc1.put('config', {
+      Kind: 'service-router',
+      Name,
+      Routes: [{ Match: { HTTP: { PathPrefix: '/b' } }, Destination }],
+    })
+  await dc1.put('config', { Kind: 'proxy-defaults', Name: 'global', Config: { protocol: 'http' } })
+
+  await split('elsewhere', { Weight: 70 }, { Weight: 30, Service: 'elsewhere-canary' })
+  await split('api', { Weight: 100 }, { Weight: 0, Service: 'canary' })
+  await route('web', { NumRetries: 2 })
+  assert.equal(await dc1.findings(), '')
+
+  await split('api', { Weight: 70 }, { Weight: 30, Service: 'canary' })
+  const missing = 'to canary in dc1: canary is not registered in dc1'
+  assert.equal(await dc1.findings(), `warning split of api ${missing}, but its share goes to api in dc1`)
+  await split('api', { Weight: 0 }, { Weight: 100, Service: 'canary' })
+  await dc1.finds(new RegExp(`^problem route of api ${missing}$`))
+  await dc1.client.expect('DELETE', '/v1/config/service-splitter/api')
+  await route('api', { Service: 'canary' })
+  assert.equal(await dc1.findings(), `problem route of api ${missing}`)
+  await dc1.failover('canary', { Service: 'api' })
+  assert.doesNotMatch(await dc1.findings(), /route of/)
+  await dc1.client.expect('DELETE', '/v1/config/service-resolver/canary')
+  await dc1.register('canary')
+  assert.equal(await dc1.findings(), '')
+
+  const Subsets = { v2: { Filter: 'Service.Meta.version == 2' } }
+  await dc1.put('config', { Kind: 'service-resolver', Name: 'web', Subsets, DefaultSubset: 'v2' })
+  await dc1.finds(
+    /^warning route of web to web \(v2\) in dc1: no instance .* "v2" .*, but no call from dc1 was observed/,
+  )
+})
+
+test('a trace says where the share of a leg goes, and which share a fault affects', async (context) => {
+  const { dc1 } = await startPrimary(context)
+  const trace = async () => {
+    const { Hops } = await dc1.client.get(CALL_DIAGNOSIS_RESOURCE, { query: { source: 'web', destination: 'api' } })
+    // No proxy runs here.
+    const faults = Hops.filter(({ State, Name }) => /broken|warning/.test(State) && !/sidecar|traffic/.test(Name))
+    return faults.map(({ State, Text }) => `${State}: ${Text}`).join('\n')
+  }
+  const split = (...Splits: object[]) => dc1.put('config', { Kind: 'service-splitter', Name: 'api', Splits })
+  await dc1.put('config', { Kind: 'proxy-defaults', Name: 'global', Config: { protocol: 'http' } })
+
+  await split({ Weight: 70 }, { Weight: 30, Service: 'canary' })
+  const missing = 'canary is not registered in dc1'
+  assert.equal(await trace(), `warning: the share of canary in dc1 goes to api in dc1, because ${missing}`)
+  await split({ Weight: 0 }, { Weight: 100, Service: 'canary' })
+  assert.equal(await trace(), `broken: ${missing}\nbroken: no intention allows web to call canary`)
+  await dc1.register('canary')
+  await split({ Weight: 50 }, { Weight: 30, Service: 'canary' }, { Weight: 20, Service: 'gone' })
+  assert.match(
+    await trace(),
+    /^broken: for 37.5% of the calls, no intention allows web to call canary\nwarning: .*gone/,
+  )
+
+  const Subsets = { all: {}, strict: { OnlyPassing: true } }
+  await dc1.put('config', { Kind: 'service-resolver', Name: 'api', Subsets })
+  await split({ Weight: 50, ServiceSubset: 'all' }, { Weight: 50, ServiceSubset: 'strict' })
+  await dc1.put('agent/check/warn/service:api-sidecar-proxy', {})
+  await eventually('the subset is named', async () =>
+    assert.match(
+      await trace(),
+      /^warning: .* goes to api \(all\) in dc1, because the only instance of api \(strict\) in dc1/,
+    ),
+  )
 })
 
 test('a standby in another datacenter must be known, reachable and ready, and allow the callers', async (context) => {

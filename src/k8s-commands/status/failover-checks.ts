@@ -1,5 +1,6 @@
 /**
- * The part of `hanse k8s check` that says whether each failover would work now. The servers do the diagnosis.
+ * The part of `hanse k8s check` that says whether each failover would work now, and names the missing backends of
+ * splits and routes. The servers do the diagnosis.
  */
 import {
   clientError,
@@ -8,9 +9,11 @@ import {
   type HopCode,
   type HttpClient,
 } from '#client'
+import { SCOPE_ANNOTATION } from '#kubernetes'
 import type { Finding } from '../cluster/finding.ts'
 
 const READY_POD_HINT = "the target needs a ready pod with a sidecar; check the names in the failover's configuration"
+const BACKEND_HINT = `start a ready pod with a sidecar for the backend, or change the resource; to keep another cluster's resource there, annotate it with ${SCOPE_ANNOTATION}: cluster`
 const STATUS_HINT = 'run hanse k8s status for both clusters'
 
 /** The servers write their hints for machines. */
@@ -28,28 +31,36 @@ const HINTS: Readonly<Record<string, string>> = {
 
 const notChecked = (text: string): Finding => ({ level: 'warning', what: 'failover', text: `not checked: ${text}` })
 
-function findingOf({ Subject, Target, Hop: { State, Text, Doubt, Code, Hint } }: FailoverTargetDiagnosis): Finding {
-  const hint = HINTS[Code] ?? Hint
-  const about = { what: `failover of ${Subject} to ${Target}`, ...(hint !== '' && { hint }) }
+function findingOf(what: string, { State, Text, Doubt }: FailoverTargetDiagnosis['Hop'], hint: string): Finding {
+  const about = { what, ...(hint !== '' && { hint }) }
   if (State === 'unknown') return { ...notChecked(Text.replace(/^cannot check /, '')), ...about }
   const level = State === 'broken' && Doubt === '' ? 'problem' : 'warning'
   return { level, text: `${Text}${Doubt && `, but ${Doubt}`}`, ...about }
 }
 
-/** Reports each failover target that would not work or could not be checked, and counts the others. */
+const failoverFinding = ({ Subject, Target, Hop }: FailoverTargetDiagnosis) =>
+  findingOf(`failover of ${Subject} to ${Target}`, Hop, HINTS[Hop.Code] ?? Hop.Hint)
+
+function backendFinding({ Subject, Target, Hop }: FailoverTargetDiagnosis): Finding {
+  const lacksPods = Hop.State === 'broken' && !Target.includes(' in peer ')
+  return findingOf(`${Subject} to ${Target}`, Hop, lacksPods ? BACKEND_HINT : (HINTS[Hop.Code] ?? Hop.Hint))
+}
+
+/** Reports each failover target and backend that would not work or could not be checked. */
 export async function checkFailoverTargets(client: HttpClient): Promise<readonly Finding[]> {
   const report = await client.get(FAILOVER_REPORT_RESOURCE).catch((error: unknown) => {
     if (clientError.is(error, 'API_STATUS') && error.facts['statusCode'] === 404) return undefined
     throw error
   })
   if (report === undefined) return [notChecked('the servers are older than this command')]
-  const { Targets, Unchecked } = report
+  const { Targets, Backends, Unchecked } = report
   const others = Targets.filter(({ Hop }) => Hop.State !== 'works')
   const working = Targets.length - others.length
   const text = `${working} of ${Targets.length} targets would take the calls of the last hour`
   return [
     ...(working > 0 ? [{ level: 'ok', what: 'failover', text } as const] : []),
-    ...others.map(findingOf),
+    ...others.map(failoverFinding),
+    ...Backends.map(backendFinding),
     ...Unchecked.map(notChecked),
   ]
 }

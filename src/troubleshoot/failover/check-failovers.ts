@@ -1,21 +1,22 @@
 /**
- * Says for each failover of a datacenter whether it would work now.
+ * Says for each failover of a datacenter whether it would work now, and finds the missing backends of its routes.
  *
  * A broken target has a `Doubt` unless a failover would make calls fail: those of the last hour, or those that could
  * not be observed.
  */
 import { type Clock, SECOND_MS } from '#base'
 import type { FailoverReport, FailoverTargetDiagnosis } from '#client'
-import { DCSpecificRequest, type DiscoveryTarget } from '#codec'
-import { preparedQuery } from '#endpoints'
+import { DCSpecificRequest, type DiscoveryTarget, ServiceSpecificRequest } from '#codec'
+import { catalog, preparedQuery } from '#endpoints'
 import type { TroubleshootClient } from '../client.ts'
 import { type FetchResult, fetchedValueOr } from '../facts.ts'
 import { brokenHop, doubted, type HopDiagnosis, type HopState, pluralize, workingHop } from '../hop.ts'
 import { describeTarget } from '../peers/peer-names.ts'
 import { StandbyDiagnoser } from './diagnose-standby.ts'
-import { type Failover, fetchRoutingEntries, findFailovers, hasFailover } from './find-failovers.ts'
+import { changesTargets, type Failover, fetchRoutingEntries, findFailovers } from './find-failovers.ts'
 import { fetchObservedCalls, type ObservedCalls } from './observed-calls.ts'
 import { diagnoseQueryTargets, hasQueryFailover } from './query-failovers.ts'
+import { diagnoseBackends, routedLegsOf } from './split-backends.ts'
 import { nameSome } from './standby-intentions.ts'
 
 const CONCURRENT_FAILOVERS = 16
@@ -24,7 +25,7 @@ const TIME_LIMIT_MS = 40 * SECOND_MS
 
 const WORST_FIRST: readonly HopState[] = ['broken', 'unknown', 'warning']
 
-/** Checks the failovers of the datacenter's service-resolvers and prepared queries. */
+/** Checks the failovers of the datacenter's service-resolvers and prepared queries, and the backends of its chains. */
 export async function checkFailovers(
   client: TroubleshootClient,
   datacenter: string,
@@ -39,18 +40,24 @@ export async function checkFailovers(
   ])
   const Unchecked = [...unlisted('config entries', entries), ...unlisted('prepared queries', queries)]
   const [routing, failing] = [fetchedValueOr(entries, []), fetchedValueOr(queries, [])]
-  if (!routing.some(hasFailover) && failing.length === 0) return { Targets: [], Unchecked }
+  if (!routing.some(changesTargets) && failing.length === 0) return { Targets: [], Backends: [], Unchecked }
   const calls = await fetchObservedCalls(client, datacenter)
-  const { failovers, unread } = await findFailovers(client, datacenter, routing, calls)
+  const { failovers, chains, unread } = await findFailovers(client, datacenter, routing, calls)
   const destinations = failovers.flatMap(({ standbys }) => standbys.map(({ Datacenter }) => Datacenter))
   const diagnoser = await StandbyDiagnoser.for(client, datacenter, destinations)
-  const tasks = [
+  const routed = chains.filter((chain) => routedLegsOf(chain, datacenter).length > 0)
+  const locations = routed.length > 0 ? await fetchLocations(client, datacenter) : undefined
+  const ofFailovers = [
     ...failovers.map((failover) => () => diagnoseFailover(failover, datacenter, diagnoser, calls)),
     ...failing.map((query) => async () => {
       const targets = await diagnoseQueryTargets(client, datacenter, query, diagnoser)
       // Whoever knows the whole ID of a query can run it.
       return conclude(`prepared query ${query.Name || query.ID.slice(0, 8)}`, [...targets], '')
     }),
+  ]
+  const tasks = [
+    ...ofFailovers,
+    ...routed.map((chain) => () => diagnoseBackends(chain, { datacenter, diagnoser, calls, locations })),
   ]
   const results: (readonly FailoverTargetDiagnosis[])[] = []
   const queue = tasks.entries()
@@ -64,11 +71,32 @@ export async function checkFailovers(
   const timer = clock.after(Math.max(0, endMs - clock.nowMs()), limit.resolve)
   const workers = Promise.all(Array.from({ length: CONCURRENT_FAILOVERS }, work))
   await Promise.race([workers, limit.promise]).finally(() => timer.cancel())
-  const left = tasks.length - results.filter(Boolean).length
-  const late = left > 0 ? [`${pluralize(left, 'failover')}: the check took over ${TIME_LIMIT_MS / SECOND_MS} s`] : []
+  const [targets, backends] = [results.slice(0, ofFailovers.length), results.slice(ofFailovers.length)]
+  const late = [
+    ...unfinished('failover', ofFailovers.length, targets),
+    ...unfinished('discovery chain', routed.length, backends),
+  ]
   const isBlind = failovers.length > 0 && calls.silent.length > 0
   const unseen = isBlind ? [`callers with an instance that reports no traffic: ${nameSome(calls.silent)}`] : []
-  return { Targets: results.flat(), Unchecked: [...Unchecked, ...unread, ...late, ...unseen] }
+  return {
+    Targets: targets.flat(),
+    Backends: backends.flat(),
+    Unchecked: [...Unchecked, ...unread, ...late, ...unseen],
+  }
+}
+
+async function fetchLocations(client: TroubleshootClient, Datacenter: string) {
+  const listed = await client.read(
+    catalog.listServiceLocations,
+    ServiceSpecificRequest.of({ Datacenter }),
+    ({ Services }) => new Map(Services?.map((location) => [location.Service, location])),
+  )
+  return fetchedValueOr(listed, undefined)
+}
+
+function unfinished(what: string, count: number, results: readonly unknown[]): readonly string[] {
+  const left = count - results.filter(Boolean).length
+  return left > 0 ? [`${pluralize(left, what)}: the check took over ${TIME_LIMIT_MS / SECOND_MS} s`] : []
 }
 
 function unlisted(what: string, list: FetchResult<unknown>): readonly string[] {

@@ -10,7 +10,7 @@ import { diagnoseGatewayPath, diagnoseTargetHealth } from '../diagnose-target.ts
 import { type FetchResult, fetchedValueOr, type GatewaysByDatacenter, type PathFacts } from '../facts.ts'
 import { caRootsOf, gatewaysOf, instancesOf, tunnelFacts } from '../gather-call.ts'
 import { brokenHop, doubted, type HopDiagnosis, observed, SEE_FEDERATION_STATUS, unknownHop } from '../hop.ts'
-import { diagnosePeerTarget } from '../peers/diagnose-peering.ts'
+import { diagnosePeerTarget, isImportHealthy } from '../peers/diagnose-peering.ts'
 import { findUpstream } from '../upstream.ts'
 import type { Callers } from './observed-calls.ts'
 import { diagnoseStandbyIntentions } from './standby-intentions.ts'
@@ -72,6 +72,18 @@ export class StandbyDiagnoser {
       standby.External ? [] : diagnoseStandbyIntentions(this.#client, datacenter, { primary, standby }, callers),
     ])
     return [way.hops, instances, intentions].flat()
+  }
+
+  /** Returns why a target has no healthy instance, or why that is unknown; undefined if it has one. */
+  async diagnoseAbsence(target: DiscoveryTarget): Promise<HopDiagnosis | undefined> {
+    const { question, status } = this.#path
+    const isFault = ({ State }: HopDiagnosis) => State === 'broken' || State === 'unknown'
+    if (target.Peer !== '') {
+      if (isImportHealthy(status, target)) return undefined
+      return diagnosePeerTarget(status, target, 'CALLER', question.datacenter).find(isFault)
+    }
+    const unreachable = target.Datacenter !== question.datacenter && (await this.diagnoseServers(target.Datacenter))
+    return unreachable ? { ...unreachable, State: 'unknown', Doubt: '' } : (await this.#instances(target)).find(isFault)
   }
 
   /** Returns why a datacenter's servers cannot be queried; undefined if they can. */

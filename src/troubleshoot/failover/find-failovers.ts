@@ -6,6 +6,7 @@ import { foldCase } from '#base'
 import {
   type CompiledDiscoveryChain,
   type ConfigEntry,
+  configEntryName,
   DiscoveryChainRequest,
   DiscoveryTarget,
   type ServiceResolver,
@@ -26,7 +27,7 @@ export interface Failover {
 
 const ROUTING_KINDS = ['service-resolver', 'service-splitter', 'service-router']
 
-export const hasFailover = (entry: ConfigEntry): entry is ServiceResolver =>
+const hasFailover = (entry: ConfigEntry): entry is ServiceResolver =>
   entry.Kind === 'service-resolver' && Object.keys(entry.Failover ?? {}).length > 0
 
 /** Lists the entries that route calls in a datacenter. */
@@ -43,41 +44,41 @@ export async function fetchRoutingEntries(
   )
 }
 
-/** Returns each failover once, and the reason for each chain that could not be read. */
+/** Returns each failover once, the chains that entries change, and the reason for each that could not be read. */
 export async function findFailovers(
   client: TroubleshootClient,
   datacenter: string,
   entries: readonly ConfigEntry[],
   calls: ObservedCalls,
-): Promise<{ readonly failovers: readonly Failover[]; readonly unread: readonly string[] }> {
+): Promise<{ failovers: readonly Failover[]; chains: readonly CompiledDiscoveryChain[]; unread: readonly string[] }> {
   const resolvers = new Map(entries.filter(hasFailover).map((entry) => [foldCase(entry.Name), entry]))
   const found = new Map<string, Failover>()
   const unread: string[] = []
+  const chains: CompiledDiscoveryChain[] = []
   const read = async (Name: string, EvaluateInDatacenter: string) => {
     const args = DiscoveryChainRequest.of({ Name, Datacenter: datacenter, EvaluateInDatacenter })
     const chain = await client.read(discoveryChain.get, args, ({ Chain }) => Chain)
     if ('error' in chain) unread.push(`the discovery chain of ${Name}: ${chain.error.message}`)
-    const failovers = 'value' in chain && chain.value ? failoversOf(chain.value, resolvers) : []
-    for (const failover of failovers) found.set(failover.primary.ID, failover)
-    return failovers
+    if (!('value' in chain && chain.value)) return
+    if (EvaluateInDatacenter === datacenter) chains.push(chain.value)
+    for (const failover of failoversOf(chain.value, resolvers)) found.set(failover.primary.ID, failover)
   }
   // Only the chain that selects a subset has its failover, and that may be the chain of another service.
-  for (const name of new Set(entries.flatMap(chainToRead))) await read(name, datacenter)
+  for (const name of new Set(entries.filter(changesTargets).map(configEntryName))) await read(name, datacenter)
   // An upstream that names another datacenter fails over from there.
   const covered = new Set([...found.values()].flatMap(({ primary, standbys }) => [primary, ...standbys]).map(placeOf))
   for (const { Name: Service } of resolvers.values())
     for (const Datacenter of calls.datacentersOf(Service))
       if (Datacenter !== datacenter && !covered.has(placeOf({ Service, Datacenter }))) await read(Service, Datacenter)
-  return { failovers: [...found.values()], unread }
+  return { failovers: [...found.values()], chains, unread }
 }
 
 const placeOf = ({ Service, Datacenter }: Pick<DiscoveryTarget, 'Service' | 'Datacenter'>) =>
   `${foldCase(Service)}/${Datacenter}`
 
-function chainToRead(entry: ConfigEntry): readonly string[] {
-  if (entry.Kind === 'service-resolver') return entry.Redirect || hasFailover(entry) ? [entry.Name] : []
-  return entry.Kind === 'service-router' || entry.Kind === 'service-splitter' ? [entry.Name] : []
-}
+/** Whether a routing entry can send calls elsewhere than to all local instances of its service. */
+export const changesTargets = (entry: ConfigEntry): boolean =>
+  entry.Kind !== 'service-resolver' || Boolean(entry.Redirect || entry.DefaultSubset) || hasFailover(entry)
 
 function failoversOf(
   { Nodes, Targets }: CompiledDiscoveryChain,
