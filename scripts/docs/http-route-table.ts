@@ -631,7 +631,7 @@ export const ROUTE_SECTIONS: Readonly<Record<string, Readonly<Record<string, Rou
     ],
     'GET /v1/internal/troubleshoot/chain/:service': ["Explains a service's discovery chain.", 'service:read'],
     'GET /v1/internal/troubleshoot/failover': [
-      'Checks every failover target.',
+      'Checks every failover target, and the backends of splits and routes.',
       'service:read, and query:read for prepared queries',
     ],
   },
