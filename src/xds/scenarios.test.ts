@@ -46,7 +46,7 @@ function expected(scenario: Scenario, kind: BaseResourceKind): readonly object[]
   }
   if (scenario.name === 'mesh-gateway-two-datacenters' && kind === 'clusters') {
     const remote = {
-      connect_timeout: '1s',
+      connect_timeout: '2.5s',
       outlier_detection: REMOTE_GATEWAY_OUTLIER_DETECTION,
     }
     return resources.map((cluster) => (isAway(cluster) ? { ...cluster, ...remote } : cluster))

@@ -13,6 +13,10 @@ test('a federation works across a slow link that loses packets', async (context)
   context.diagnostic(await runScenario('lossy-link-scenario.ts', context.signal))
 })
 
+test('no timer takes a full link for a dead one', async (context) => {
+  context.diagnostic(await runScenario('full-link-scenario.ts', context.signal))
+})
+
 if (LONG) {
   test('a long HTTP/2 download completes across a slow link', async (context) => {
     context.diagnostic(await runScenario('slow-download-scenario.ts', context.signal))

@@ -47,13 +47,14 @@ export function withServerSettings(
   const [configured, ...otherPriorities] = cluster.circuit_breakers?.thresholds ?? []
   const thresholds = [{ ...NO_CIRCUIT_BREAKERS, ...configured }, ...otherPriorities]
   const isQuick = isReplaceable && server.limitsRetransmission && envoy.linuxSocketOptions
-  const quick = isQuick && speaksHttp2(protocol) ? REPLACEABLE.http2 : undefined
+  const keepsReading = speaksHttp2(protocol) && !server.isRelay
+  const quick = isQuick && keepsReading ? REPLACEABLE.http2 : undefined
   const keepalive = quick?.keepalive ?? server.keepalive
   // TCP_USER_TIMEOUT would override the number of keepalive probes that the user has configured.
   const userTimeoutMs =
     positiveInteger(config['envoy_tcp_user_timeout_ms'], MAX_USER_TIMEOUT_MS) ??
     quick?.userTimeoutMs ??
-    (speaksHttp2(protocol) && server === defaults ? HTTP2_USER_TIMEOUT_MS : 0)
+    (keepsReading && server === defaults ? HTTP2_USER_TIMEOUT_MS : 0)
   const socket_options = [
     ...retransmissionOptions(server, envoy, userTimeoutMs),
     ...(isReplaceable && server.limitsRetransmission ? synRetryOptions(envoy, REPLACEABLE.synRetries) : []),

@@ -130,6 +130,16 @@ test('Envoy leaves a silent endpoint early only if another can replace it', () =
   assert.deepEqual(limitsOf('grpc', false), ['5s', '18=20000'])
 })
 
+test('no timer of an HTTP/2 connection through a local mesh gateway is short enough to measure its queue', () => {
+  for (const hop of ['relayedUpstream', 'remoteInstance'] as const) {
+    for (const isReplaceable of [true, false]) {
+      const cluster = withServerSettings(buildCluster(hop, { name: 'a', protocol: 'grpc', isReplaceable }), NEW)
+      assert.ok(!cluster.upstream_bind_config?.socket_options?.some(({ name }) => name === 18), hop)
+      assert.match(JSON.stringify(cluster), /"connection_keepalive":\{[^}]*"timeout":"300s"/)
+    }
+  }
+})
+
 test("gateways apply Consul's keepalive keys within the kernel's limits", () => {
   for (const hop of ['gatewayToRemote', 'externalService'] as const) {
     const keepaliveOf = (keys: object) => {

@@ -45,6 +45,8 @@ export interface ServerSettings extends PeerSettings {
   readonly keepaliveKeyDefaults?: TcpKeepalive
   /** Whether the kernel gives up early on unacknowledged data, during which it sends no keepalive probes. */
   readonly limitsRetransmission?: boolean
+  /** Whether the server stops reading while the link behind it is full, which TCP_USER_TIMEOUT takes for its death. */
+  readonly isRelay?: boolean
   /** Replaces `idleTimeoutMs` for HTTP/1.1, where a server closes an idle connection without notice. */
   readonly http1IdleTimeoutMs?: number
   /** HTTP/2 PINGs: periodic, or only with a request that follows `afterMs` of silence. */
@@ -124,6 +126,24 @@ export const REPLACEABLE = {
   },
 }
 
+/**
+ * A PING waits behind its connection's data, of which mesh gateways and their sockets hold megabytes. Meanwhile only the
+ * receiver's WINDOW_UPDATE frames restart the timer, and it sends one for half of a stream's window.
+ */
+export const QUEUED_PING_TIMEOUT_MS = 300_000
+
+/**
+ * The maximum age of an HTTP/2 connection through mesh gateways. Envoy cannot distinguish a silent path from an upload
+ * in a queue, so both stop getting new requests after this time, and keep their streams.
+ */
+export const FAR_HTTP2_AGE_MS = 8_000
+
+/**
+ * The connect timeout towards the only mesh gateway, whose link may have a long queue. The caller's 5 s must also cover
+ * a round trip for TLS, or a second attempt if the address is a load balancer's.
+ */
+export const ONLY_GATEWAY_CONNECT_TIMEOUT_MS = 2_500
+
 /** Without an idle timeout, only this stops an unauthenticated client from holding a connection forever. */
 export const TLS_HANDSHAKE_TIMEOUT_MS = 60_000
 
@@ -151,10 +171,12 @@ const MESH_CLIENT: ClientSettings = { ...LOCAL_CLIENT, keepalive: PROBED.keepali
 /**
  * Load balancers between datacenters may close a connection after 60 s without payload. The destination sends the
  * PINGs, because a caller's could pass a proxy that forwards TCP, and gRPC servers disconnect clients that ping often.
- * An unacknowledged PING suspends TCP keepalive, so its timeout has to detect a dead caller. It cannot be short: on a
- * slow link the PING waits behind the response, and only the caller's WINDOW_UPDATE frames restart the timer.
+ * An unacknowledged PING suspends TCP keepalive, so its timeout has to detect a dead caller.
  */
-const PINGED_CLIENT: ClientSettings = { ...MESH_CLIENT, ping: { intervalMs: 30_000, timeoutMs: 300_000 } }
+const PINGED_CLIENT: ClientSettings = {
+  ...MESH_CLIENT,
+  ping: { intervalMs: 30_000, timeoutMs: QUEUED_PING_TIMEOUT_MS },
+}
 /** A client without a mesh certificate, which may be hostile, or on a mobile network. */
 const PUBLIC_CLIENT: ClientSettings = {
   keepalive: { keepalive_time: 60, keepalive_interval: 15, keepalive_probes: 4 },
@@ -173,10 +195,7 @@ const NETWORK_SERVER: ServerSettings = { ...LOCAL_SERVER, ...PROBED }
  * TCP's probes end at the first mesh gateway, so only a PING tests the whole path. It is not periodic, because it
  * reaches the application behind a sidecar that forwards TCP, and gRPC servers disconnect clients that ping often.
  */
-const PING_WITH_REQUEST = { afterMs: 1_000, isPeriodic: false }
-const PINGED_SERVER = { isFar: true, ping: { ...PING_WITH_REQUEST, timeoutMs: REPLACEABLE.http2.userTimeoutMs } }
-/** Gives up sooner, because another datacenter can take the calls. */
-const EXPORTER = { isFar: true, ping: { ...PING_WITH_REQUEST, timeoutMs: 5_000 } }
+const PINGED_SERVER = { isFar: true, ping: { afterMs: 1_000, timeoutMs: QUEUED_PING_TIMEOUT_MS, isPeriodic: false } }
 
 const LOCAL = { client: LOCAL_CLIENT, server: LOCAL_SERVER }
 const OUTBOUND = { client: LOCAL_CLIENT, server: NETWORK_SERVER }
@@ -237,10 +256,12 @@ const TABLE = {
   remoteUpstream: { ...OUTBOUND, server: { ...NETWORK_SERVER, ...PINGED_SERVER }, thresholds: RETRY_BUDGET },
   /** To one instance in another datacenter, through the internal listener of `toMeshGateway`. */
   remoteInstance: { ...LOCAL, server: { ...LOCAL_SERVER, ...PINGED_SERVER }, thresholds: RETRY_BUDGET },
-  /** Like `remoteUpstream`, for a ServiceImport. */
-  importedUpstream: { ...OUTBOUND, server: { ...NETWORK_SERVER, ...EXPORTER }, thresholds: RETRY_BUDGET },
-  /** Like `remoteInstance`, for a ServiceImport. */
-  importedInstance: { ...LOCAL, server: { ...LOCAL_SERVER, ...EXPORTER }, thresholds: RETRY_BUDGET },
+  /** Like `remoteUpstream`, through a local mesh gateway. */
+  relayedUpstream: {
+    ...OUTBOUND,
+    server: { ...NETWORK_SERVER, ...PINGED_SERVER, isRelay: true },
+    thresholds: RETRY_BUDGET,
+  },
   /** From a proxy's internal listener to a mesh gateway, for the connections of `remoteInstance`. */
   toMeshGateway: { ...OUTBOUND, tcpProxy: RETRIES },
   /** To the members of an aggregate cluster. Envoy counts retries against the cluster that the route references. */

@@ -20,7 +20,7 @@ import {
 import { packAny } from '../../messages.ts'
 import { buildCluster } from '../cluster.ts'
 import { withServerSettings } from '../hop-clusters.ts'
-import { type Hop, REPLACEABLE } from '../hops.ts'
+import { type Hop, ONLY_GATEWAY_CONNECT_TIMEOUT_MS, REPLACEABLE } from '../hops.ts'
 import { CLOSE_CONNECTION_FILTER, type TcpDestination, tcpProxyFilter } from '../http-manager.ts'
 import type { Cluster, Filter, FilterChain, Listener, ProxyResources } from '../kinds.ts'
 import { PANIC_IF_ALL_EJECTED } from '../outbound/cluster-set.ts'
@@ -271,7 +271,7 @@ function remoteCluster({ Config, ConnectTimeoutMs }: MeshGatewayProxyConfig, { n
   return buildCluster('gatewayToRemote', {
     name,
     discovery: clusterDiscoverySettings(name, endpoints, dnsType, fastRefreshDnsClusterSettings),
-    connectTimeoutMs: ConnectTimeoutMs,
+    connectTimeoutMs: ConnectTimeoutMs || (mayHaveSeveral(endpoints, false) ? 0 : ONLY_GATEWAY_CONNECT_TIMEOUT_MS),
     outlier_detection: REMOTE_GATEWAY_OUTLIER_DETECTION,
   })
 }

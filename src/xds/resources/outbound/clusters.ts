@@ -139,8 +139,6 @@ function clustersOf(
   })
   const { Service, Datacenter, TLS } = proxyConfig
   const thresholds = circuitBreakerThresholds(upstream)
-  const instanceHop = cluster.ClusterSet ? 'importedInstance' : 'remoteInstance'
-  const remoteHop = cluster.ClusterSet ? 'importedUpstream' : 'remoteUpstream'
   // One HTTP/2 connection takes any number of requests, so round robin would keep feeding a silent instance.
   const avoidsStuck = speaksHttp2(upstream.Protocol) && !balancer?.Policy
   const built = all.map((target, index) => {
@@ -168,7 +166,8 @@ function clustersOf(
     const detection = outliers[index] && { outlier_detection: outliers[index] }
     if (target.IsPlaintext) return buildCluster('plaintextBackend', options, detection)
     if (hasInstances?.(target))
-      return buildCluster(instanceHop, choosingInstances(options, target, upstream), detection)
+      return buildCluster('remoteInstance', choosingInstances(options, target, upstream), detection)
+    const remoteHop = target.Gateway === 'local' ? 'relayedUpstream' : 'remoteUpstream'
     const hop = isInRemoteDatacenter(Datacenter, target) ? remoteHop : 'upstream'
     return buildCluster(hop, { ...options, ...connectionRenewal(target, upstream) }, detection)
   })

@@ -14,13 +14,15 @@ import {
   type ResolvedCluster,
   type ResolvedTarget,
   type ResolvedUpstream,
+  usesClientHttpVersion,
 } from '#mesh'
 import { packAny } from '../../messages.ts'
 import { buildCluster, type ClusterOptions, internalUpstreamSocket } from '../cluster.ts'
+import { FAR_HTTP2_AGE_MS, ONLY_GATEWAY_CONNECT_TIMEOUT_MS } from '../hops.ts'
 import { tcpProxyFilter } from '../http-manager.ts'
 import type { Cluster, Listener, LoadAssignment, ProxyResources } from '../kinds.ts'
 import type { RenderContext } from '../render-context.ts'
-import { ADS_CONFIG_SOURCE, speaksHttp2 } from '../values.ts'
+import { ADS_CONFIG_SOURCE, msToProtoDuration, speaksHttp2 } from '../values.ts'
 import { PANIC_IF_ALL_EJECTED } from './cluster-set.ts'
 import { dnsClusterSettings, loadAssignment } from './discovery.ts'
 import { SHARED_GATEWAY_OUTLIER_DETECTION } from './outlier-detection.ts'
@@ -28,11 +30,11 @@ import { SHARED_GATEWAY_OUTLIER_DETECTION } from './outlier-detection.ts'
 const MESH_GATEWAYS = 'mesh_gateways'
 /** The namespace of the cluster metadata that names the cluster of gateways. */
 const METADATA = 'hanse_mesh_gateways'
-/** The maximum age of a pooled connection whose endpoint is a mesh gateway. */
+/** The maximum age of an HTTP/1.1 connection whose endpoint is a mesh gateway. */
 const SERVICE_CONNECTION_AGE = '10s'
 /**
- * The maximum age of a connection to one instance. A gateway that lags behind may have substituted another instance,
- * and a stopping gateway waits only slightly longer for its connections to end.
+ * The maximum age of an HTTP/1.1 connection to one instance. A gateway that lags behind may have substituted another
+ * instance, and a stopping gateway waits only slightly longer for its connections to end.
  */
 const INSTANCE_CONNECTION_AGE = '30s'
 /** The number of unresponsive gateways that use up a target's connect timeout. */
@@ -108,19 +110,20 @@ export function connectionRenewal(
 ): Partial<ClusterOptions> {
   // Behind a relay, the proxy does not see a peer's gateway leave.
   const isRelayed = Peer && Gateway === 'local' && isL7Protocol(upstream.Protocol)
-  if (!Remote || !(Remote.IsPooled || isRelayed)) return {}
+  if (!Remote || !(Remote.IsPooled || isRelayed || mayUseHttp2(upstream))) return {}
   const age = connectionAge(SERVICE_CONNECTION_AGE, upstream)
   return age.http ? age : { metadata: { filter_metadata: { hanse_gateway_path: { id: Remote.PathID } } } }
 }
+
+const mayUseHttp2 = ({ Protocol, Chain }: ResolvedUpstream) => speaksHttp2(Protocol) || usesClientHttpVersion(Chain)
 
 /**
  * An old connection takes no new requests, and stays open until its streams end. With HTTP/2 it could thus exhaust
  * a `MaxConnections` that was chosen for one connection per gateway.
  */
-function connectionAge(
-  max_connection_duration: string,
-  { Protocol, Limits }: ResolvedUpstream,
-): Partial<ClusterOptions> {
+function connectionAge(http1Age: string, upstream: ResolvedUpstream): Partial<ClusterOptions> {
+  const { Protocol, Limits } = upstream
+  const max_connection_duration = mayUseHttp2(upstream) ? msToProtoDuration(FAR_HTTP2_AGE_MS) : http1Age
   const http = { common_http_protocol_options: { max_connection_duration } }
   if (!speaksHttp2(Protocol)) return { http: { ...http, explicit_http_config: { http_protocol_options: {} } } }
   return Limits.MaxConnections > 0 ? {} : { http }
@@ -160,12 +163,13 @@ function gatewayCluster(name: string, targets: readonly ResolvedTarget[]): Clust
   const load_assignment = loadAssignment(name, gateways)
   // Use the shortest timeout, so that no service's setting makes the others wait for a dead gateway.
   const timeoutMs = Math.min(...targets.map(({ ConnectTimeoutMs }) => ConnectTimeoutMs))
+  const leastMs = gateways.length === 1 ? ONLY_GATEWAY_CONNECT_TIMEOUT_MS : MIN_GATEWAY_CONNECT_TIMEOUT_MS
   return buildCluster('toMeshGateway', {
     name,
     discovery: gateways.every(({ Address }) => isIP(Address))
       ? { type: 'STATIC', load_assignment }
       : dnsClusterSettings('STRICT_DNS', load_assignment),
-    connectTimeoutMs: Math.max(MIN_GATEWAY_CONNECT_TIMEOUT_MS, Math.ceil(timeoutMs / GATEWAYS_PER_CONNECT_TIMEOUT)),
+    connectTimeoutMs: Math.max(leastMs, Math.ceil(timeoutMs / GATEWAYS_PER_CONNECT_TIMEOUT)),
     outlier_detection: SHARED_GATEWAY_OUTLIER_DETECTION,
     ...PANIC_IF_ALL_EJECTED,
   })
