@@ -44,9 +44,14 @@ export class GrpcClientConnection {
       this.#failure = errorMessageOf(error)
     })
     let missed = 0
+    let bytesRead = 0
     const timer = clock.every(pingMs, () => {
       if (session.destroyed) return timer.cancel()
-      if (missed++ === 0) session.ping((error) => (missed = error ? missed : 0))
+      // The acknowledgement waits behind the responses, so any of their bytes counts.
+      const before = bytesRead
+      bytesRead = session.socket.bytesRead
+      if (missed > 0 && bytesRead > before) missed = 1
+      else if (missed++ === 0) session.ping((error) => (missed = error ? missed : 0))
       else if (missed > GRPC_CLIENT_PING.missed) {
         this.#failure = 'the server does not respond to pings'
         session.destroy()

@@ -180,6 +180,22 @@ test('a connection that acknowledges pings stays open, and a silent one is close
   assert.equal(String(await call(framed(Buffer.from('x'))).next()), '/a.B/C')
 })
 
+test('a connection stays open while frames arrive, although its ping is not acknowledged', async () => {
+  const clock = new ManualClock()
+  const { port } = await serving(echo, { clock })
+  const busy = connect(port, '127.0.0.1')
+  toClose.push(() => busy.destroy())
+  let received = ''
+  busy.setEncoding('latin1').on('data', (chunk) => (received += chunk))
+  busy.write('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n')
+  busy.write(Buffer.from('000000040000000000', 'hex'))
+  for (const payload of ['ping one', 'ping two', 'ping 333', 'ping 444']) {
+    busy.write(Buffer.concat([Buffer.from('000008060000000000', 'hex'), Buffer.from(payload)]))
+    await eventually('the server acknowledges the ping', () => assert.ok(received.includes(payload)))
+    clock.advance(30_000)
+  }
+})
+
 test('garbage instead of HTTP/2 closes the connection', async () => {
   const { port } = await serving(echo)
   const socket = connect(port, '127.0.0.1')

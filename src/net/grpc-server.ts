@@ -119,7 +119,7 @@ export interface GrpcLimits {
   readonly streamedBytes: number
   /** Timeout for receiving a complete request. */
   readonly requestTimeoutMs: number
-  /** The ping interval. The connection is closed if a ping has not been acknowledged when the next ping is due. */
+  /** The ping interval. The connection is closed if nothing has arrived since a ping when the next ping is due. */
   readonly pingMs: number
 }
 
@@ -216,7 +216,12 @@ class GrpcConnection {
 
   #keepAlive(stream: Duplex): void {
     let waiting = false
+    let bytesRead = 0
     const timer = this.#clock.every(this.#limits.pingMs, () => {
+      // A ping waits behind the responses, during which the client's window updates show that it reads.
+      const before = bytesRead
+      if (!this.#session.destroyed) bytesRead = this.#session.socket.bytesRead
+      if (waiting && bytesRead > before) return
       if (waiting || this.#session.destroyed) {
         // Unlike a client that has closed its connection, this one may still run.
         const reason = new GrpcError(GRPC_STATUS.unavailable, 'the client does not respond to pings')
