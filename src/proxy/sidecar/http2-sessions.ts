@@ -10,8 +10,12 @@ import type { Socket } from 'node:net'
 import type { RequestDestination } from './destination.ts'
 import type { L7ProxyContext } from './requests.ts'
 
-/** A destination that does not acknowledge a ping within this time is considered dead. */
+/** A session that receives nothing for this long after a ping takes no new streams. */
 export const PING_TIMEOUT_MS = 10_000
+/** A ping waits behind uploads. A silent session keeps its streams for as long as those could take at this rate. */
+const SLOWEST_BYTES_PER_MS = 10
+/** Limits that time, because most of an old session's bytes have long arrived. */
+const MAX_QUEUE_MS = 300_000
 /** Minimum time between pings, because HTTP/2 servers close connections that ping too often. */
 const PING_INTERVAL_MS = 60_000
 
@@ -74,7 +78,7 @@ export class Http2Sessions {
   }
 
   /**
-   * Pings a session, and destroys the session and its streams if there is no reply. Does nothing if the session was
+   * Pings a session, and destroys the session and its streams if it stays silent. Does nothing if the session was
    * pinged recently.
    */
   ping(session: ClientHttp2Session): void {
@@ -85,11 +89,20 @@ export class Http2Sessions {
   }
 
   #destroyUnlessAlive(session: ClientHttp2Session): void {
-    if (session.destroyed) return
-    // Destroy with an error, so that a partial response does not look complete.
-    const timer = this.#context.clock.after(PING_TIMEOUT_MS, () =>
-      session.destroy(new Error(`no reply to an HTTP/2 ping within ${PING_TIMEOUT_MS} ms`)),
-    )
+    const socket = this.#sockets.get(session)
+    if (session.destroyed || !socket) return
+    const queueMs = Math.min(socket.bytesWritten / SLOWEST_BYTES_PER_MS, MAX_QUEUE_MS)
+    let { bytesRead } = socket
+    let silentMs = 0
+    const timer = this.#context.clock.every(PING_TIMEOUT_MS, () => {
+      silentMs = socket.bytesRead > bytesRead ? 0 : silentMs + PING_TIMEOUT_MS
+      bytesRead = socket.bytesRead
+      if (silentMs === 0) return
+      for (const pooled of this.#pool.values()) if (pooled.socket === socket) this.#forget(pooled)
+      // Destroy with an error, so that a partial response does not look complete.
+      if (silentMs >= queueMs) session.destroy(new Error(`no reply to an HTTP/2 ping within ${silentMs} ms`))
+      else session.close()
+    })
     session.once('close', () => timer.cancel())
     if (!session.ping(() => timer.cancel())) timer.cancel()
   }

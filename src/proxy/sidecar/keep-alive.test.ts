@@ -40,7 +40,7 @@ async function instance(name: string, protocol: Protocol, at?: number): Promise<
     if (asked.url === '/half') return void answered.write(name)
     if (asked.url !== '/slow') return void answered.end(name)
     slow.once('answer', () => answered.end(`${name} slowly`))
-    slow.emit('asked')
+    slow.emit('asked', asked)
   }
   // Both kinds of server accept the same listener, although their types differ.
   const app = protocol === 'http' ? createServer(answer) : createHttp2Server(answer as never)
@@ -167,8 +167,31 @@ async function wireTo(port: number) {
   const die = () => {
     for (const each of ends) each.unpipe().pause()
   }
-  return { at: await listening(wire), die }
+  const revive = () => {
+    for (const [index, each] of ends.entries()) each.pipe(ends[index ^ 1]!)
+  }
+  return { at: await listening(wire), die, revive }
 }
+
+test('http2: a ping that waits behind an upload does not end the calls of its session', async () => {
+  const { at, die, revive } = await wireTo(await instance('a', 'http2'))
+  const clock = new ManualClock()
+  const { port, tell } = await caller('http2', clock)
+  await tell(at)
+  const session = connectHttp2(`http://${LOOPBACK}:${port}`)
+  closers.push(() => session.destroy())
+  const asked = once(slow, 'asked')
+  const upload = session.request({ ':method': 'POST', ':path': '/slow' })
+  const [request]: IncomingMessage[] = await asked
+  request!.resume()
+  await new Promise((resolve) => upload.write(Buffer.alloc(1 << 20), resolve))
+  die()
+  await tell(1)
+  clock.advance(3 * PING_TIMEOUT_MS)
+  revive()
+  slow.emit('answer')
+  assert.equal(await text(upload.end()), 'a slowly')
+})
 
 test('http2: calls to a dead host get an error response, and the next call goes to another instance', async () => {
   const [a, b] = [await instance('a', 'http2'), await instance('b', 'http2')]
