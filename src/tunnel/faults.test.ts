@@ -52,6 +52,18 @@ test('idle clients make room for a call and expire, and a quiet connection stays
   assert.equal(String(await echo(quiet.socket, 'kept')), 'kept')
 })
 
+test("a member hears from its hub while the member's own pings are held up", async (t) => {
+  const lab = await TunnelLab.start(t)
+  await lab.member('shop')
+  const [fromMember, fromHub] = lab.flows
+  fromMember!.unpipe().pause()
+  // The first may be the pong for an earlier ping.
+  for (let heard = 0; heard < 2; heard++) {
+    const before = fromHub!.bytesRead
+    await lab.hurry('the hub sends something', () => fromHub!.bytesRead > before)
+  }
+})
+
 test("a destination's handshake timeout resets the client, so that Envoy closes it too", async (t) => {
   const lab = await TunnelLab.start(t)
   const gateway = createServer((socket) =>

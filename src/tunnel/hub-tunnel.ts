@@ -25,6 +25,12 @@ export class HubTunnel extends Tunnel {
     }
   }
 
+  override adopt(control: ControlConnection): void {
+    super.adopt(control)
+    // The member's pings wait behind its streams' data, so pongs alone would leave a busy member in silence.
+    control.onHeartbeat = () => control.send('ping')
+  }
+
   announce(payload: Buffer): void {
     this.current.send('gateways', '', payload)
   }
