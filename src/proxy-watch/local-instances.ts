@@ -18,6 +18,8 @@ type Instances = readonly CheckServiceNode[]
 export class LocalInstancesWatch implements WatchHandle {
   /** Names the clusters whose pods the last get() left out. */
   warnings: readonly string[] = []
+  /** Whether ACLs may have hidden instances from the last get(). */
+  isFiltered = false
   readonly #cluster: string
   readonly #factory: WatchFactory
   readonly #target: DiscoveryTarget
@@ -44,7 +46,8 @@ export class LocalInstancesWatch implements WatchHandle {
   #read(tx: ReadTx): Instances | undefined {
     const { Service: service, Subset } = this.#target
     const { allows, dependencies, readsEverything } = this.#factory
-    if (!allows.serviceRead(service)) return []
+    this.isFiltered = !allows.serviceRead(service)
+    if (this.isFiltered) return []
     const registered = listMeshCapableInstances(tx, service)
     const { instances: all, conflicts } = withoutPortConflicts(tx, service, this.#cluster, registered)
     this.warnings = conflicts.map((name) => {
@@ -54,6 +57,7 @@ export class LocalInstancesWatch implements WatchHandle {
     const isVisible = ({ Node, Service }: CheckServiceNode) =>
       allows.nodeRead(Node?.Node ?? '') && allows.serviceRead(Service?.Service ?? '')
     const visible = readsEverything ? all : all.filter(isVisible)
+    this.isFiltered = visible.length < all.length
     try {
       const selected = applyFilterExpression(visible, Subset.Filter, checkServiceNodeFilterFields)
       return withOwnHostNames(tx, service, this.#cluster, selected)

@@ -8,7 +8,7 @@
  * - the state of targets behind gateways: see remote-targets-watch.ts
  * - the imports of targets in peers: see peer-imports.ts
  * - a chain's clusters: the chain, its instances and gateways; shared by all proxies
- * - an upstream: its query and its chain
+ * - an upstream: its query, its chain, and which of the chain's splits have no ready instance
  */
 import { ObjectIdentityMemo } from '#base'
 import {
@@ -106,6 +106,8 @@ export class UpstreamWatch {
   readonly #gateways = new WatchMap<Pick<WatchRef<DatacenterGatewaysWatch>, 'part' | 'end'>>()
   readonly #remote: RemoteTargetsWatch
   readonly #imports: PeerImportsWatch
+  /** The targets whose instances ACLs may have hidden from the last build, by `nameOf(target)`. */
+  readonly #filtered = new Set<string>()
   #portWarnings: string[] = []
   #tokenWarnings: readonly string[] = []
   /** The services whose discovery chain failed to compile and was replaced by a placeholder. */
@@ -160,20 +162,27 @@ export class UpstreamWatch {
       const isValid = !isPlaceholderChain(chain)
       const ofTarget = (target: DiscoveryTarget) => (isValid && instances.get(nameOf(target))) || NONE
       const ofDatacenter = (name: string) => (isValid && gatewayWatches.get(name)?.gateways) || NONE
+      const hidden = this.#filtered.size > 0 ? targets[index]!.filter((each) => this.#filtered.has(nameOf(each))) : []
       const inputs = [
         ...targets[index]!.map((target) => states.get(target) ?? ofTarget(target)),
         ...peerTargetsOf(chain).map((target) => imports.get(target) ?? NONE),
         ...requiredGatewayDatacenters(chain, datacenter).map(ofDatacenter),
+        ...hidden,
       ]
-      const upstream = this.#upstreams
-        .of(query.listener.Name, () => new Memo())
-        .get([query, chain], () => buildUpstreamWithoutClusters(query, chain))
+      const isHidden = (id: string) => hidden.some(({ ID }) => ID === id)
       const isPending = (target: DiscoveryTarget) =>
         routeToTarget(target, datacenter).mode === 'none' && ofTarget(target) === PENDING
       const remote = (id: string) => states.get(chain.Targets![id]!)
       const imported = (target: DiscoveryTarget) => imports.get(target)
       const sources = { datacenter, cluster, instances: ofTarget, gateways: ofDatacenter, isPending, remote, imported }
-      return { upstream, ...chainClusters.get([chain, ...inputs], () => buildChainClusters(query, chain, sources)) }
+      const built = chainClusters.get([chain, ...inputs], () =>
+        buildChainClusters(query, chain, { ...sources, isHidden }),
+      )
+      const { unreadySplits = [] } = built
+      const upstream = this.#upstreams
+        .of(query.listener.Name, () => new Memo())
+        .get([query, chain, ...unreadySplits], () => buildUpstreamWithoutClusters(query, chain, unreadySplits))
+      return { upstream, ...built }
     })
   }
 
@@ -208,6 +217,7 @@ export class UpstreamWatch {
     )
     this.#localInstances.keepOnly([...direct.keys()].map((name) => name + cluster))
     this.#portWarnings = []
+    this.#filtered.clear()
     this.#remoteInstances.keepOnly(direct.keys())
     this.needsToken =
       !this.#factory.canQueryRemotely && [...direct.values()].some((each) => each.Datacenter !== datacenter)
@@ -231,6 +241,7 @@ export class UpstreamWatch {
     const { part } = this.#localInstances.of(name, () => this.#factory.viewWatch(`instances ${name}`, make))
     const instances = part.get()
     this.#portWarnings.push(...part.warnings)
+    if (part.isFiltered) this.#filtered.add(nameOf(target))
     return instances
   }
 
@@ -242,6 +253,8 @@ export class UpstreamWatch {
       return this.#factory.read(health.serviceNodes, args)
     })
     const found = await part.getWithTimeout(REMOTE_INITIAL_FETCH_TIMEOUT_MS)
+    // A server does not tell an anonymous token that it has filtered the result.
+    if (found?.ResultsFilteredByACLs || !this.#factory.allows.serviceRead(target.Service)) this.#filtered.add(name)
     return found && (found.Nodes ?? NONE)
   }
 

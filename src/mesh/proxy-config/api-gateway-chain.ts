@@ -20,6 +20,7 @@ import {
 import { inheritHeaderModifiers } from '../chains/routes.ts'
 import { entryRuleJwtRequirements } from '../gateway-api/access.ts'
 import type { ResolvedUpstream } from './types.ts'
+import { scaleWeights } from './weights.ts'
 
 /** One rule of an http-route: request matches and their backend services. */
 export type HttpRouteEntryRule = NonNullable<HttpRoute['Rules']>[number]
@@ -134,21 +135,7 @@ function nextNode(
 const TOTAL = 10_000
 const PERCENT = 100
 
-/** Scales weights so that they add up to exactly 10,000. If all are zero, they become equal. */
-function sharesOf(weights: readonly number[]): readonly number[] {
-  const sum = weights.reduce((a, b) => a + b, 0)
-  const given = sum > 0 ? weights : weights.map(() => 1)
-  const all = sum > 0 ? sum : weights.length
-  let before = 0
-  let shared = 0
-  return given.map((weight) => {
-    before += weight
-    const upTo = Math.round((before / all) * TOTAL)
-    const share = upTo - shared
-    shared = upTo
-    return share
-  })
-}
+const sharesOf = (weights: readonly number[]) => scaleWeights(weights, TOTAL)
 
 const PATHS: Readonly<Record<string, 'PathExact' | 'PathPrefix' | 'PathRegex'>> = {
   exact: 'PathExact',

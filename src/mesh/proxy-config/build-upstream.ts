@@ -23,6 +23,7 @@ import {
 } from './endpoints.ts'
 import { type PodPort, podPortsOf, selectInstancesByPodHostName } from './pods.ts'
 import type { ResolvedCluster, ResolvedUpstream, UpstreamLimits } from './types.ts'
+import { findUnreadySplits, withoutUnreadySplits } from './unready-splits.ts'
 import { portNameForTarget } from './upstream-chain.ts'
 import type { UpstreamQuery } from './upstreams.ts'
 
@@ -34,6 +35,8 @@ export interface UpstreamWithClusters extends DiscoveryChainClusters {
 /** The clusters of a chain and the addresses of its service. */
 export interface DiscoveryChainClusters {
   readonly clusters: readonly ResolvedCluster[]
+  /** The splits that give their share to the others; see unready-splits.ts. */
+  readonly unreadySplits?: readonly string[]
   /** Returns the addresses at which an application may dial the service. Computed lazily. */
   readonly addresses: () => InstanceAddresses
   /** Returns the ports at which an application may dial the service's pods. Computed lazily. */
@@ -45,20 +48,20 @@ export interface DiscoveryChainClusters {
  *
  * @param chain - the chain compiled for `question.chain`
  */
-export const buildUpstream = (
+export function buildUpstream(
   question: UpstreamQuery,
   chain: CompiledDiscoveryChain,
   sources: EndpointSources,
-): UpstreamWithClusters =>
-  deepFreeze({
-    upstream: buildUpstreamWithoutClusters(question, chain),
-    ...buildChainClusters(toDiscoveryChainQuery(question), chain, sources),
-  })
+): UpstreamWithClusters {
+  const built = buildChainClusters(toDiscoveryChainQuery(question), chain, sources)
+  return deepFreeze({ upstream: buildUpstreamWithoutClusters(question, chain, built.unreadySplits), ...built })
+}
 
 /** Builds the frozen upstream without its clusters. */
 export function buildUpstreamWithoutClusters(
   { id, name, datacenter, listener, config }: UpstreamQuery,
   chain: CompiledDiscoveryChain,
+  unreadySplits: readonly string[] = [],
 ): ResolvedUpstream {
   const clusters = clusterNamesByResolverNode(chain)
   const Config = msgpackToJsonObject(config)
@@ -68,7 +71,7 @@ export function buildUpstreamWithoutClusters(
     Datacenter: datacenter,
     Listener: listener,
     Protocol: chain.Protocol,
-    Chain: chain,
+    Chain: withoutUnreadySplits(chain, unreadySplits),
     ClusterOfNode: Object.fromEntries(clusters),
     Splits: defaultRouteSplits(chain, clusters),
     Limits: parseUpstreamLimits(Config),
@@ -115,7 +118,7 @@ export const toDiscoveryChainQuery = ({
 export function buildChainClusters(
   query: DiscoveryChainQuery,
   chain: CompiledDiscoveryChain,
-  sources: TargetEndpointSources,
+  sources: TargetEndpointSources & { readonly isHidden?: (targetId: string) => boolean },
 ): DiscoveryChainClusters {
   const { name, host = '', datacenter } = query
   const instances: EndpointSources['instances'] = (target) => {
@@ -129,6 +132,7 @@ export function buildChainClusters(
   const imported = (target: DiscoveryTarget) =>
     portNameForTarget(query, target) === '' ? sources.imported?.(target) : undefined
   const clusters = buildResolverClusters(chain, query.chain.trustDomain, { ...sources, instances, imported })
+  const unreadySplits = findUnreadySplits(chain, clusters, sources.isHidden ?? (() => false))
   let known: InstanceAddresses | undefined
   const addresses = () => {
     known ??= targetsWholeService(query) ? dialableServiceAddresses(name, datacenter, sources) : { shared: [], own: [] }
@@ -140,7 +144,7 @@ export function buildChainClusters(
     knownPods ??= isListed ? podPortsOf(sources.instances(allInstancesTarget(name, datacenter))) : []
     return knownPods
   }
-  return deepFreeze({ clusters: [...clusters.values()], addresses, podPorts })
+  return deepFreeze({ clusters: [...clusters.values()], unreadySplits, addresses, podPorts })
 }
 
 /**

@@ -53,6 +53,10 @@ export function unavailableAddresses({
   })
 }
 
+/** Whether the Lambda extension answers a chain's calls, which then need no instance. */
+export const hasLambdaEndpoints = ({ EnvoyExtensions }: ResolvedUpstream['Chain']): boolean =>
+  EnvoyExtensions?.some(({ Name }) => Name === 'builtin/aws/lambda') ?? false
+
 function isUnavailable(upstream: ResolvedUpstream, empty: ReadonlySet<string>): boolean {
   const { Routing, ClusterOfNode, Config, Chain, IsDenied } = upstream
   if (Routing) {
@@ -65,12 +69,7 @@ function isUnavailable(upstream: ResolvedUpstream, empty: ReadonlySet<string>): 
     )
   }
   // An escape hatch and the Lambda extension bring their own endpoints.
-  if (
-    IsDenied ||
-    Config['envoy_cluster_json'] ||
-    Chain.EnvoyExtensions?.some(({ Name }) => Name === 'builtin/aws/lambda')
-  )
-    return false
+  if (IsDenied || Config['envoy_cluster_json'] || hasLambdaEndpoints(Chain)) return false
   const clusters = Object.values(ClusterOfNode)
   return clusters.length > 0 && clusters.every((name) => empty.has(name))
 }
