@@ -62,6 +62,8 @@ const NEWER_FIELDS = {
   'envoy/config/route/v3/route_components.proto': [
     'message VirtualHost {',
     'google.protobuf.UInt64Value request_body_buffer_limit = 25;',
+    'message WeightedCluster {',
+    'google.protobuf.BoolValue use_hash_policy = 5;',
     'message RouteMatch {',
     'repeated type.matcher.v3.FilterStateMatcher filter_state = 16;',
     'package envoy.config.route.v3;',

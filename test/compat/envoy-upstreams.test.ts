@@ -78,6 +78,7 @@ function stopInstance(id: string): void {
 
 interface Reply {
   readonly status: number
+  readonly cookies: readonly string[]
   readonly id?: string
   readonly url?: string
   readonly headers?: Readonly<Record<string, string>>
@@ -87,7 +88,8 @@ async function call(entry: Entry, path = '/', headers: object = {}, agent: Agent
   const options = { host: LOOPBACK, port: ports.get(entry), path, agent, headers: { host: 'api.test', ...headers } }
   const [response] = (await once(request(options).end(), 'response')) as [IncomingMessage]
   const body = await text(response)
-  return { status: response.statusCode ?? 0, ...(body.startsWith('{') ? JSON.parse(body) : {}) }
+  const cookies = response.headers['set-cookie'] ?? []
+  return { status: response.statusCode ?? 0, cookies, ...(body.startsWith('{') ? JSON.parse(body) : {}) }
 }
 
 /** The distinct results of some sequential requests, sorted. */
@@ -363,14 +365,95 @@ test('hash policies and header modifiers apply behind splitters and routers', as
     ['/routed', 'yes'],
     ['/', 'no'],
   ] as const) {
-    await atEveryHop(`one instance of each subset gets a user's requests for ${path}`, async (hop) => {
-      const seen = await distinct(40, async () => {
-        const { id, headers } = await call(hop, path, { 'x-user': 'ada' })
-        return `${id} ${headers?.['x-split'] ?? 'no'} ${headers?.['x-route'] ?? 'no'}`
-      })
-      assert.match(seen.join(), new RegExp(`^api-v1-. v1 ${route},api-v2-. v2 ${route},spare no ${route}$`))
+    await atEveryHop(`one instance gets all of a user's requests for ${path}`, async (hop) => {
+      const seen = new Set<string>()
+      for (let user = 0; user < 24; user++) {
+        const own = await distinct(3, async () => {
+          const { id = '', headers } = await call(hop, path, { 'x-user': `user${user}` })
+          return `${id} ${headers?.['x-split'] ?? 'no'} ${headers?.['x-route'] ?? 'no'}`
+        })
+        assert.equal(own.length, 1)
+        seen.add(own[0]!.replace(/-[ab] /, ' '))
+      }
+      assert.deepEqual([...seen].sort(), [`api-v1 v1 ${route}`, `api-v2 v2 ${route}`, `spare no ${route}`])
     })
   }
+})
+
+const versionOf = ({ status, id = '' }: Reply) => `${status} ${id.replace(/-[ab]$/, '')}`
+const versions = (hop: Entry) => distinct(24, async () => versionOf(await call(hop)))
+const haveVersions = (...ids: readonly string[]) =>
+  atEveryHop(`${ids} respond`, async (hop) =>
+    assert.deepEqual(
+      await versions(hop),
+      ids.map((id) => `200 ${id}`),
+    ),
+  )
+const canary = (Weight: number) => split({ Weight: 100 - Weight, ServiceSubset: 'v1' }, { Weight, ServiceSubset: 'v2' })
+
+test('a higher weight of the canary moves no user away from it', async (context) => {
+  context.after(reset)
+  const LoadBalancer = { Policy: 'ring_hash', HashPolicies: [{ Field: 'cookie', FieldValue: 'user' }] }
+  await resolver({ Subsets, LoadBalancer })
+  const users = Array.from({ length: 40 }, (_, user) => ({ cookie: `user=${user}` }))
+  const ofUsers = (hop: Entry) => Promise.all(users.map(async (user) => versionOf(await call(hop, '/', user))))
+  await canary(0)
+  await haveVersions('api-v1')
+  await canary(30)
+  await haveVersions('api-v1', 'api-v2')
+  const before = await ofUsers('explicit')
+  assert.ok(before.includes('200 api-v2'))
+  await canary(60)
+  await atEveryHop('more users have the canary', async (hop) => {
+    const moved = (await ofUsers(hop)).filter((version, user) => version !== before[user])
+    assert.deepEqual([...new Set(moved)], ['200 api-v2'])
+  })
+})
+
+test('a session with a generated cookie stays at the instance of its first request, until its split has no weight', async (context) => {
+  context.after(reset)
+  const HashPolicies = [{ Field: 'cookie', FieldValue: 'user', CookieConfig: { TTL: '1h', Path: '/' } }]
+  await resolver({ Subsets, LoadBalancer: { Policy: 'ring_hash', HashPolicies } })
+  await canary(0)
+  await haveVersions('api-v1')
+  await canary(50)
+  await haveVersions('api-v1', 'api-v2')
+  const ofCanary = new Map<Entry, string>()
+  for (const hop of HOPS) {
+    for (let session = 0; session < 24; session++) {
+      const { id = '', cookies } = await call(hop)
+      for (const each of cookies) assert.match(each, /; Max-Age=3600; Path=\/; HttpOnly$/)
+      const cookie = cookies.map((each) => each.split(';')[0]).join('; ')
+      const next = await call(hop, '/', { cookie })
+      assert.deepEqual([next.id, next.cookies], [id, []], hop)
+      if (id.startsWith('api-v2')) ofCanary.set(hop, cookie)
+    }
+  }
+  await canary(0)
+  await atEveryHop('the session leaves the canary', async (hop) =>
+    assert.equal(versionOf(await call(hop, '/', { cookie: ofCanary.get(hop) })), '200 api-v1'),
+  )
+})
+
+test('a split without a ready instance gives its share to the others that have weight, and no listener changes', async (context) => {
+  const setCanary = (status: string) => Promise.all(['api-v2-a', 'api-v2-b'].map((id) => register('api', id, status)))
+  context.after(() => setCanary('passing').then(reset))
+  await resolver({ Subsets })
+  await split(
+    { Weight: 30, ServiceSubset: 'v1' },
+    { Weight: 30, ServiceSubset: 'v2' },
+    { Weight: 40, Service: 'absent' },
+    { Weight: 0, Service: 'spare' },
+  )
+  await haveVersions('api-v1', 'api-v2')
+  const listeners = () =>
+    Promise.all(envoys.map((each) => admin(each, '/stats?filter=listener_manager.*(modified|place)')))
+  const before = await listeners()
+  await setCanary('critical')
+  await haveVersions('api-v1')
+  await setCanary('passing')
+  await haveVersions('api-v1', 'api-v2')
+  assert.deepEqual(await listeners(), before)
 })
 
 test('retries apply behind a splitter', async (context) => {

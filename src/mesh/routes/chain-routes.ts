@@ -6,6 +6,7 @@ import type { DiscoveryGraphNode, HeaderModifiers, RouteDestination, RouteHttpMa
 import { resolveTextMatch, type StringMatchCondition } from '../calls/text-match.ts'
 import { getClusterSetLbPolicy } from '../proxy-config/cluster-set.ts'
 import type { ResolvedUpstream } from '../proxy-config/types.ts'
+import { withHashedSplit } from './hashed-splits.ts'
 import type {
   ForwardingPolicy,
   HeaderChanges,
@@ -50,7 +51,7 @@ function routeTo(upstream: ResolvedUpstream, node: string, route: ServiceRoute |
     const action = { forward, ...routeHeaders }
     return { fraction: weight / TOTAL_WEIGHT, cluster: { name, weight, ...headers }, action }
   })
-  return { match, branches, poolsBranches: upstream.Chain.Nodes?.[node]?.Type === 'splitter' }
+  return withHashedSplit({ match, branches, poolsBranches: upstream.Chain.Nodes?.[node]?.Type === 'splitter' })
 }
 
 /** Returns the clusters behind a splitter or resolver node, each with the settings of its split and its resolver. */

@@ -13,6 +13,8 @@ export interface ResolvedRoute {
   readonly branches: readonly RouteBranch[]
   /** Whether any branches with equal actions form a weighted pool. Otherwise they do only if all actions are equal. */
   readonly poolsBranches?: boolean
+  /** Whether the hash policies choose among the branches that have equal actions. Every branch then forwards. */
+  readonly isHashed?: boolean
 }
 
 /** Matches a request that meets all conditions. */

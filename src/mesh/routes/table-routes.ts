@@ -9,6 +9,7 @@ import { firstChainNodeAfterRouter } from '../proxy-config/api-gateway-chain.ts'
 import { isServiceImportUpstream } from '../proxy-config/cluster-set.ts'
 import type { ResolvedUpstream } from '../proxy-config/types.ts'
 import { chainClusters, resolveChainRoutes } from './chain-routes.ts'
+import { withHashedSplit } from './hashed-splits.ts'
 import type {
   AddedHeader,
   PathRewrite,
@@ -47,7 +48,10 @@ export function resolveTableRoute(entry: RouteTableEntry, table: Table): Resolve
   const backends = entry.Filters.Redirect ? [] : entry.Backends
   const total = backends.reduce((sum, { Weight }) => sum + Weight, 0)
   const branches = backends.flatMap((backend) => branchesOf(entry, table, backend.Weight / total, backend))
-  return { match: matchOf(entry), branches: branches.length > 0 ? branches : branchesOf(entry, table, 1) }
+  return withHashedSplit({
+    match: matchOf(entry),
+    branches: branches.length > 0 ? branches : branchesOf(entry, table, 1),
+  })
 }
 
 function matchOf({ Match: { Path, Method, Headers, Query } }: RouteTableEntry): RequestMatch {

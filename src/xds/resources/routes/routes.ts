@@ -9,18 +9,22 @@ import { msToProtoDuration } from '../values.ts'
 import { fieldRenderer } from './field-renderer.ts'
 import { toRouteMatch } from './matches.ts'
 import { corsRouteFields, HEADER_FIELDS, pathRewriteFields, redirectRoutes } from './route-filters.ts'
+import { withSplitCookie } from './split-cookies.ts'
 
 type Action = Message<'envoy.config.route.v3.RouteAction'>
 type WeightedCluster = Message<'envoy.config.route.v3.WeightedCluster.ClusterWeight'>
 /** A branch and its Envoy routes, which have no cluster yet. Only a redirect may need more than one route. */
 type RenderedBranch = Omit<RouteBranch, 'action'> & { readonly routes: readonly Route[] }
 
+/** Returns the Envoy routes for one route. */
+export const renderRoute = (route: ResolvedRoute): Route[] => withSplitCookie(route).flatMap(renderBranches)
+
 /**
- * Returns the Envoy routes for one route. Most Envoy settings are per route rather than per weighted cluster, so
- * branches with different actions get separate routes. Envoy compares every `runtime_fraction` with the same random
- * number, which makes the fractions cumulative. The last route takes the remaining requests.
+ * Most Envoy settings are per route rather than per weighted cluster, so branches with different actions get separate
+ * routes. Envoy compares every `runtime_fraction` with the same random number, which makes the fractions cumulative.
+ * The last route takes the remaining requests.
  */
-export function renderRoute({ match, branches, poolsBranches = false }: ResolvedRoute): Route[] {
+function renderBranches({ match, branches, poolsBranches = false, isHashed = false }: ResolvedRoute): Route[] {
   const routeMatch = toRouteMatch(match)
   const rendered = branches.map(({ fraction, cluster, action: { redirect, ...action } }) => {
     const route = { match: routeMatch, ...renderAction(action) }
@@ -28,7 +32,7 @@ export function renderRoute({ match, branches, poolsBranches = false }: Resolved
   })
   let sum = 0
   return groupBranches(rendered, poolsBranches).flatMap((group, index, groups) => {
-    const routes = withClusters(group, poolsBranches)
+    const routes = withClusters(group, poolsBranches, isHashed)
     if (index === groups.length - 1) return routes
     for (const { fraction } of group) sum += fraction
     const default_value = { numerator: Math.round(sum * 10_000), denominator: 'TEN_THOUSAND' } as const
@@ -46,13 +50,15 @@ function groupBranches(branches: RenderedBranch[], pools: boolean): RenderedBran
 
 const totalWeight = (group: RenderedBranch[]) => group.reduce((sum, { cluster }) => sum + (cluster?.weight ?? 0), 0)
 
-function withClusters(group: RenderedBranch[], isPool: boolean): readonly Route[] {
+function withClusters(group: RenderedBranch[], isPool: boolean, isHashed: boolean): readonly Route[] {
   const { routes } = group[0]!
   const clusters = group.flatMap(({ cluster }) => (cluster ? renderCluster(cluster) : []))
   const { name, weight: _, ...headers } = clusters[0] ?? {}
   if (name === undefined) return routes
   const isPlain = !isPool && clusters.length === 1 && Object.keys(headers).length === 0
-  const destination: Action = isPlain ? { cluster: name } : { weighted_clusters: { clusters } }
+  // An Envoy before 1.36 ignores the field, and chooses at random.
+  const weighted_clusters = { clusters, ...(isHashed && { use_hash_policy: true }) }
+  const destination: Action = isPlain ? { cluster: name } : { weighted_clusters }
   return routes.map((each) => ({ ...each, route: { ...destination, ...each.route } }))
 }
 
