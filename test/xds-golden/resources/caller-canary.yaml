@@ -79,7 +79,7 @@ ClusterLoadAssignment shop_api.default.dc1.internal.ID.consul:
   - lb_endpoints:
     - {endpoint.address.socket_address: {address: 10.1.0.2, port_value: 20000}, health_status: HEALTHY, load_balancing_weight: 1}
 RouteConfiguration shop_api?protocol=http:
-  xds: {version: f67f024cb947, bytes: 2a98e5fdfba9}
+  xds: {version: 9443ca9c7d11, bytes: aadaaef92981}
   same: response_headers_to_remove validate_clusters request_headers_to_remove
   virtual_hosts:
   - name: shop_api
@@ -89,7 +89,8 @@ RouteConfiguration shop_api?protocol=http:
       route:
         weighted_clusters.clusters:
         - {name: shop_api.default.dc1.internal.ID.consul, weight: 9000}
-        - {name: canary.shop_api.default.dc1.internal.ID.consul, weight: 1000}
+        - {name: canary.shop_api.default.dc1.internal.ID.consul, weight: 0}
+        - {name: shop_api.default.dc1.internal.ID.consul, weight: 1000}
         timeout: 3s
         retry_policy:
           retry_on: connect-failure,refused-stream,retriable-headers
@@ -102,7 +103,8 @@ RouteConfiguration shop_api?protocol=http:
       route:
         weighted_clusters.clusters:
         - {name: shop_api.default.dc1.internal.ID.consul, weight: 9000}
-        - {name: canary.shop_api.default.dc1.internal.ID.consul, weight: 1000}
+        - {name: canary.shop_api.default.dc1.internal.ID.consul, weight: 0}
+        - {name: shop_api.default.dc1.internal.ID.consul, weight: 1000}
         timeout: 0s
         retry_policy:
           retry_on: connect-failure,refused-stream,retriable-headers
