@@ -299,6 +299,8 @@ export interface OperationDependencies {
   readonly autoEncrypt?: AutoEncryptTlsSettings | undefined
   /** Reports the servers that lack Hanse's extensions. If unset, none does. */
   readonly callerDatacenters?: (datacenters: readonly string[]) => IntentionFeatureSupport
+  /** Lists the servers that read a service-defaults without `Protocol` as `tcp`. If unset, none does. */
+  readonly serversWithoutInheritance?: () => readonly FederatedServer[]
   /** Whether the server port demands a client certificate for RPC. If unset, it does not. */
   readonly verifiesIncoming?: () => boolean
   readonly refusesPeering?: boolean

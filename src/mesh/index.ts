@@ -29,9 +29,10 @@ export { buildPathMatchers, MAX_PERCENT_DECODE_PASSES } from './calls/request-pa
 export { applyChainRouter, KNOWN_RETRY_CONDITIONS, type RequestRoute, routeRequest } from './calls/route.ts'
 export { isFullRegexMatch, resolveTextMatch, type StringMatchCondition, type TextMatch } from './calls/text-match.ts'
 export { compileDiscoveryChain } from './chains/compile.ts'
-export { DEFAULT_CONNECT_TIMEOUT_NS, serviceProtocol } from './chains/context.ts'
+export { DEFAULT_CONNECT_TIMEOUT_NS } from './chains/context.ts'
 export { compileServiceChain, L7_KINDS } from './chains/port-chains.ts'
 export { defaultProxyMode, resolveServiceConfig } from './chains/service-config.ts'
+export { defaultProtocolOf, inheritsProtocol, serviceProtocol } from './chains/service-protocol.ts'
 export { filterForUnsplitCalls } from './chains/unsplit-calls.ts'
 export * from './cluster-names.ts'
 export {

@@ -2,7 +2,7 @@
  * Derives the protocol of a Kubernetes Service's port from its `appProtocol` or its name, and explains the result.
  */
 import { type KubernetesService, type KubernetesServicePort, PortProtocol } from '#codec'
-import { serviceProtocol } from './chains/context.ts'
+import { serviceProtocol } from './chains/service-protocol.ts'
 import type { ConfigEntrySource } from './entries/entry-source.ts'
 import { isL7Protocol } from './names.ts'
 

@@ -52,6 +52,7 @@ const ELSEWHERE: Readonly<Record<number, string>> = {
   488: 'the API layer parses the cas parameter',
   490: 'the API layer parses the path',
   512: 'Hanse supports rate limits',
+  529: 'a service-defaults without Protocol keeps the protocol of proxy-defaults',
   595: 'the API layer parses parameters',
   603: 'the API layer parses parameters',
   604: 'the API layer parses parameters',
@@ -233,7 +234,7 @@ test('every recorded request about entries, intentions and chains gets the recor
   }
   assert.deepEqual(Object.fromEntries(counts), {
     'config entries': 25,
-    'config entry validation': 88,
+    'config entry validation': 87,
     intentions: 33,
     'discovery chain': 4,
     'community edition: namespace and partition': 1,

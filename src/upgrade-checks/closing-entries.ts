@@ -8,6 +8,7 @@ import {
   findServiceGuard,
   findSkippedGatewayExtension,
   findUnenforceableProtections,
+  inheritsProtocol,
   intentionSourcesOf,
   isL7Protocol,
   isRequiredExtension,
@@ -27,6 +28,21 @@ interface Others {
   readonly terminatingGateways: readonly ConfigEntry[]
   /** The destinations of the intentions that deny a caller. */
   readonly denying: readonly string[]
+}
+
+function* protocolChanges({ Name }: ServiceDefaults, { all }: Others): Generator<Change> {
+  if (!inheritsProtocol(all, Name)) return
+  const protocol = serviceProtocol(all, Name)
+  const remedy = 'to keep TCP, set the protocol tcp, unless the service needs L7 intentions or limits on requests'
+  yield [
+    `it sets no protocol, so callers that use TCP will use ${protocol} from proxy-defaults, and their connections drain once`,
+    remedy,
+  ]
+  for (const gateway of all.all('ingress-gateway')) {
+    const listeners = gateway.Listeners?.filter(({ Protocol }) => Protocol === protocol)
+    if (listeners?.some(({ Services }) => Services?.some((each) => each.Name === '*')))
+      yield [`the "*" of ingress-gateway "${gateway.Name}" will expose it`, 'deny that gateway in its intentions']
+  }
 }
 
 function* serviceChanges(entry: ServiceDefaults, { terminatingGateways, denying }: Others): Generator<Change> {
@@ -78,7 +94,9 @@ function* changesOf(entry: ConfigEntry, others: Others): Generator<Change> {
       'builtin/ext-authz will deny while its service fails, and close the ports that it cannot check',
       'to let those calls pass, set its Config.StatusOnError to 200',
     ]
-  if (entry.Kind === 'service-defaults') yield* serviceChanges(entry, others)
+  if (entry.Kind !== 'service-defaults') return
+  yield* protocolChanges(entry, others)
+  yield* serviceChanges(entry, others)
 }
 
 /** @param entries - what a datacenter applies, of the `CHECKED_KINDS` */

@@ -221,3 +221,19 @@ test('port exceptions and audited namespaces are named, because their HTTP ports
     ['[can deny calls] PortException default/web', '[can deny calls] namespace shop, in audit mode'],
   )
 })
+
+test('a service-defaults that begins to inherit its protocol is named, with the wildcard that will expose it', async () => {
+  const cluster = new FakeCluster({ qualifiedNames: true })
+  const entries = [
+    { Kind: 'proxy-defaults', Name: 'global', Config: { protocol: 'http' } },
+    ...['api', 'linked'].map((Name) => ({ Kind: 'service-defaults', Name })),
+    { Kind: 'service-defaults', Name: 'web', Protocol: 'http' },
+    { Kind: 'terminating-gateway', Name: 'egress', Services: [{ Name: 'linked' }] },
+    { Kind: 'ingress-gateway', Name: 'in', Listeners: [{ Port: 80, Protocol: 'http', Services: [{ Name: '*' }] }] },
+  ]
+  cluster.api = (request) => entries.filter(({ Kind }) => request.path.endsWith(Kind)).map((Entry) => ({ Entry }))
+  assert.match(
+    (await warnings(cluster, '0.6')).join('\n'),
+    /^.*"api": it sets no protocol, .* will use http .*\n.*"api": the "\*" of ingress-gateway "in" will expose it.*$/,
+  )
+})

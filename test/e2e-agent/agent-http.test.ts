@@ -133,7 +133,7 @@ function ourMember(text: string): object {
   if (!own) return {}
   const tags = Object.entries(own.Tags).filter(
     ([name]) =>
-      !/^(?:acls|build|port|grpc_.*|wan_join_port|ft_schema|ft_cd|ft_nw|ft_tr|ft_ir|ft_sr|ft_tn|ft_le|ft_ps|ft_bl)$/.test(
+      !/^(?:acls|build|port|grpc_.*|wan_join_port|ft_schema|ft_cd|ft_nw|ft_tr|ft_ir|ft_sr|ft_tn|ft_le|ft_ps|ft_bl|ft_ip)$/.test(
         name,
       ),
   )

@@ -101,6 +101,8 @@ export function createServerRpcEndpoints(
           unheard: datacentersWithoutServers(members, datacenters),
         }
       },
+      serversWithoutInheritance: () =>
+        serversWithout([...gossip.lan.members(), ...(gossip.wan?.members() ?? [])], 'inheritsProtocol'),
       verifiesIncoming: () => options.tls().internalRpc.verifyIncoming,
       refusesPeering: !config.allowsPeering,
       consulMembers: federation.consulMembers,

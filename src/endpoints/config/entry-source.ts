@@ -79,9 +79,10 @@ export function entryLayersForWrites(tx: ReadTx): EntryLayers {
 /** Returns the federation's entries for a write of one of them, which no local entry may block or justify. */
 export function configEntrySourceForWrites(
   tx: ReadTx,
-  federation: Pick<OperationDependencies, 'consulMembers'> = {},
+  federation: Pick<OperationDependencies, 'consulMembers' | 'serversWithoutInheritance'> = {},
 ): ConfigEntrySource {
-  const { replicas } = entryLayersForWrites(tx)
+  const servers = federation.serversWithoutInheritance?.().map(({ node, datacenter }) => `"${node}" in "${datacenter}"`)
+  const replicas = { ...entryLayersForWrites(tx).replicas, serversWithoutInheritance: servers }
   // Consul knows nothing of ports, and would fail to replicate an entry that relies on their protocols.
   return federation.consulMembers?.list().length ? { ...replicas, kubernetes: undefined } : replicas
 }

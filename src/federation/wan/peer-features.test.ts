@@ -23,7 +23,7 @@ test('a server advertises every feature, and ft_da only with the settings for it
     Object.entries(buildServerGossipTags({ ...OPTIONS, authenticatesDatacenters }))
       .flatMap(([tag, value]) => (tag.startsWith('ft_') ? `${tag}=${value}` : []))
       .join()
-  const always = 'ft_fs=1,ft_si=1,ft_cd=1,ft_nw=1,ft_tr=1,ft_ir=1,ft_sr=1,ft_tn=1,ft_le=1,ft_ps=1,ft_bl=1'
+  const always = 'ft_fs=1,ft_si=1,ft_cd=1,ft_nw=1,ft_tr=1,ft_ir=1,ft_sr=1,ft_tn=1,ft_le=1,ft_ps=1,ft_bl=1,ft_ip=1'
   assert.equal(advertised(false), always)
   assert.equal(advertised(true), `${always},ft_da=1`)
 })

@@ -14,6 +14,8 @@ export const FEATURE_TAGS = {
   serviceIntentions: 'ft_si',
   /** Has all that Hanse adds to Consul's protocols, such as federation trust and blocks. Without it, a server counts as Consul. */
   hanseExtensions: 'ft_bl',
+  /** Gives a service-defaults without `Protocol` the protocol of proxy-defaults. */
+  inheritsProtocol: 'ft_ip',
   /** Federates without gateways, authenticates the datacenter of every connection, and so expects ALPN. */
   authenticatesDatacenters: 'ft_da',
   /** Has `federation.outbound_only`. */
@@ -38,5 +40,6 @@ export const RELEASE_FEATURE_TAGS: Tags = Object.fromEntries(
     FEATURE_TAGS.serviceIntentions,
     ...SINGLE_EXTENSION_TAGS,
     FEATURE_TAGS.hanseExtensions,
+    FEATURE_TAGS.inheritsProtocol,
   ].map((tag) => [tag, '1']),
 )

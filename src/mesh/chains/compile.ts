@@ -7,19 +7,46 @@
 import { CompiledDiscoveryChain, type DiscoveryGraphNode } from '#codec'
 import { deepFreeze } from '../entries/deep-freeze.ts'
 import type { ConfigEntrySource } from '../entries/entry-source.ts'
+import { meshError } from '../errors.ts'
 import { discoveryTargetId, isL7Protocol } from '../names.ts'
 import { ChainCompileContext, type ChainCompileRequest } from './context.ts'
 import { customizationHash } from './customization-hash.ts'
 import { ResolverNodeBuilder } from './resolvers.ts'
 import { RouterAndSplitterNodeBuilder } from './routes.ts'
+import { inheritsProtocol, withoutInheritedProtocols } from './service-protocol.ts'
 
 /**
- * Compiles a service's discovery chain.
+ * Compiles a service's discovery chain. If a redirect or failover joins a TCP service with one whose service-defaults has
+ * no `Protocol`, the whole chain is TCP. Consul and earlier releases store such entries.
  *
  * @throws HanseError CHAIN_INVALID (circular, mixed protocols, unknown subset, routes on TCP); CHAIN_TOO_LARGE
  */
 export function compileDiscoveryChain(source: ConfigEntrySource, request: ChainCompileRequest): CompiledDiscoveryChain {
+  try {
+    return compile(source, request)
+  } catch (error) {
+    const chain = meshError.is(error, 'CHAIN_INVALID') ? compileWithoutInheritance(source, request) : undefined
+    if (chain === undefined) throw error
+    return chain
+  }
+}
+
+function compileWithoutInheritance(source: ConfigEntrySource, request: ChainCompileRequest) {
+  try {
+    const chain = compile(withoutInheritedProtocols(source), request)
+    if (!Object.values(chain.Targets ?? {}).some((each) => each && inheritsProtocol(source, each.Service))) return chain
+    // A proxy may also call that target directly, through an HTTP cluster that needs another name.
+    return compile(withoutInheritedProtocols(source), request, chain.Protocol)
+  } catch (error) {
+    if (meshError.is(error, 'CHAIN_INVALID')) return undefined
+    throw error
+  }
+}
+
+/** @param hashedProtocol - distinguishes the names of the chain's clusters, as a protocol override does */
+function compile(source: ConfigEntrySource, request: ChainCompileRequest, hashedProtocol = ''): CompiledDiscoveryChain {
   const context = new ChainCompileContext(source, request)
+  context.effective.protocol = hashedProtocol
   const resolvers = new ResolverNodeBuilder(context)
   const routes = new RouterAndSplitterNodeBuilder(context, resolvers)
   const start = routes.start()

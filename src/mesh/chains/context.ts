@@ -6,6 +6,7 @@ import type { Nanoseconds } from '#base'
 import type { ConfigEntrySource } from '../entries/entry-source.ts'
 import { meshError } from '../errors.ts'
 import { isL7Protocol } from '../names.ts'
+import { serviceProtocol } from './service-protocol.ts'
 
 /** The service whose chain is compiled, and the client's overrides. */
 export interface ChainCompileRequest {
@@ -88,22 +89,4 @@ export class ChainCompileContext {
   tooLarge(what: string, limit: number): never {
     throw meshError('CHAIN_TOO_LARGE', { service: this.request.service, what, limit })
   }
-}
-
-/**
- * Returns a service's protocol in lower case: from its service-defaults, otherwise from proxy-defaults, otherwise
- * `tcp`.
- */
-export function serviceProtocol(source: ConfigEntrySource, service: string): string {
-  return protocolOf(source, service).toLowerCase()
-}
-
-function protocolOf(source: ConfigEntrySource, service: string): string {
-  const own = source.get('service-defaults', service)
-  if (own !== undefined) return own.Protocol === '' ? 'tcp' : own.Protocol
-  const everyone = source.get('proxy-defaults', 'global')
-  if (everyone === undefined) return 'tcp'
-  if (everyone.Protocol !== '') return everyone.Protocol
-  const configured = everyone.Config?.['protocol']
-  return typeof configured === 'string' && configured !== '' ? configured : 'tcp'
 }

@@ -15,7 +15,7 @@ import {
   type UpstreamConfig,
 } from '#codec'
 import type { ConfigEntrySource } from '../entries/entry-source.ts'
-import { serviceProtocol } from './context.ts'
+import { serviceProtocol, withoutInheritedProtocols } from './service-protocol.ts'
 
 type Config = Readonly<Record<string, MsgpackValue>>
 
@@ -136,7 +136,9 @@ function oneUpstream(
   wildcard: Config,
   override: UpstreamConfig | undefined,
 ): Config {
-  const protocol = upstream.Peer === '' ? serviceProtocol(source, upstream.ServiceName.Name) : ''
+  // This value overrides the chain's protocol. Only the chain knows whether an inherited one gives way to a TCP target.
+  const explicit = withoutInheritedProtocols(source)
+  const protocol = upstream.Peer === '' ? serviceProtocol(explicit, upstream.ServiceName.Name) : ''
   const mode = question.meshGatewayMode || base.MeshGateway.Mode
   return {
     ...(protocol === '' || protocol === 'tcp' ? {} : { protocol }),

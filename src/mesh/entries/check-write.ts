@@ -5,6 +5,7 @@
 import { canonicalHost, formatHostPort, HanseError, isWildcardName } from '#base'
 import { type ConfigEntry, type ConfigEntryKind, configEntryName } from '#codec'
 import { compileServiceChain, declaredL7Ports } from '../chains/port-chains.ts'
+import { inheritsProtocol, withoutInheritedProtocols } from '../chains/service-protocol.ts'
 import { destinationNamespaceOf } from '../destinations.ts'
 import { meshError } from '../errors.ts'
 import { isL7Protocol } from '../names.ts'
@@ -120,13 +121,24 @@ export function validateConfigEntryChange(
   change: ConfigEntryChange,
   datacenter: string,
 ): void {
+  checkDependents(before, change, datacenter)
+  const [server] = before.serversWithoutInheritance ?? []
+  // Consul would stop replicating, and an earlier release would fail the calls.
+  const failure = server && failureOf(() => checkDependents(withoutInheritedProtocols(before), change, datacenter))
+  if (!failure) return
+  const problem = `${failure.message}: server ${server} reads a service-defaults without Protocol as "tcp", so set Protocol there`
+  throw meshError('ENTRY_INVALID', { problem, kind: change.kind, name: change.name })
+}
+
+function checkDependents(before: ConfigEntrySource, change: ConfigEntryChange, datacenter: string): void {
   const after = overlayConfigEntryChange(before, change)
   const protocolOf = protocolsIn(after, datacenter)
   // A port can lose its protocol at any time. That must not block an edit, which may add a deny.
   if (change.kind === 'service-intentions' && !hasPermissions(before, change.name))
     checkIntentions(after, change.name, protocolOf)
-  if (change.kind === 'ingress-gateway') checkIngress(after, change.name, undefined, protocolOf)
-  if (change.kind !== 'proxy-defaults' && !CHAIN_KINDS.has(change.kind)) return
+  if (change.kind === 'ingress-gateway') checkIngress(after, change.name, undefined, protocolOf, datacenter)
+  const services = affectedServices(before, after, change)
+  if (services.length === 0) return
   const protocolBefore = protocolsIn(before, datacenter)
   /**
    * Runs a check, but ignores a failure that also occurred before the change. An entry that was already invalid when it
@@ -136,8 +148,7 @@ export function validateConfigEntryChange(
     const failure = failureOf(() => check(after, protocolOf))
     if (failure && failure.message !== failureOf(() => check(before, protocolBefore))?.message) throw failure
   }
-  if (change.kind !== 'proxy-defaults' && change.entry) protocolOf(change.name)
-  const services = change.kind === 'proxy-defaults' ? allServices(after) : dependents(after, change.name)
+  if (CHAIN_KINDS.has(change.kind) && change.entry) protocolOf(change.name)
   for (const service of services) {
     rejectNewFailure((source, protocols) => {
       protocols(service)
@@ -148,9 +159,18 @@ export function validateConfigEntryChange(
   for (const { Name, Listeners } of after.all('ingress-gateway')) {
     const behind = new Set((Listeners ?? []).flatMap(({ Services }) => (Services ?? []).map((each) => each.Name)))
     for (const service of [...behind].filter((each) => changed.has(each))) {
-      rejectNewFailure((source, protocols) => checkIngress(source, Name, service, protocols))
+      rejectNewFailure((source, protocols) => checkIngress(source, Name, service, protocols, datacenter))
     }
   }
+}
+
+/** Returns the services whose chains a change may alter. */
+function affectedServices(before: ConfigEntrySource, after: ConfigEntrySource, { kind, name }: ConfigEntryChange) {
+  if (kind === 'proxy-defaults') return allServices(after)
+  if (kind !== 'terminating-gateway') return CHAIN_KINDS.has(kind) ? dependents(after, [name]) : []
+  const names = after.all('service-defaults').map(({ Name }) => Name)
+  const changed = names.filter((each) => inheritsProtocol(before, each) !== inheritsProtocol(after, each))
+  return dependents(after, changed)
 }
 
 function failureOf(check: () => void): HanseError | undefined {
@@ -201,12 +221,12 @@ function referencedBy(source: ConfigEntrySource): Map<string, Set<string>> {
   return users
 }
 
-/** Returns the service, followed by all services whose chains may reach it. */
-function dependents(source: ConfigEntrySource, service: string): string[] {
+/** Returns the services, followed by all services whose chains may reach them. */
+function dependents(source: ConfigEntrySource, services: readonly string[]): string[] {
   const users = referencedBy(source)
-  const found = new Set([service])
+  const found = new Set(services)
   for (const next of found) for (const user of users.get(next) ?? []) found.add(user)
-  return [service, ...[...found].filter((name) => name !== service).sort()]
+  return [...services, ...[...found].slice(services.length).sort()]
 }
 
 /** Returns every service that a config entry applies to. */
@@ -245,17 +265,23 @@ function checkIntentions(source: ConfigEntrySource, service: string, protocolOf:
   })
 }
 
+/** Whether a service has an L7 protocol only because its service-defaults sets none, and no routing that needs one. */
+const isValidAsTcp = (source: ConfigEntrySource, service: string, datacenter: string): boolean =>
+  inheritsProtocol(source, service) &&
+  !failureOf(() => protocolsIn(withoutInheritedProtocols(source), datacenter)(service))
+
 function checkIngress(
   source: ConfigEntrySource,
   gateway: string,
   only: string | undefined,
   protocolOf: ProtocolOf,
+  datacenter: string,
 ): void {
   for (const { Protocol, Services } of source.get('ingress-gateway', gateway)?.Listeners ?? []) {
     for (const { Name } of Services ?? []) {
       if (Name === '*' || (only !== undefined && only !== Name)) continue
       const protocol = protocolOf(Name)
-      if (protocol === Protocol) continue
+      if (protocol === Protocol || (Protocol === 'tcp' && isValidAsTcp(source, Name, datacenter))) continue
       const mainPorts = declaredL7Ports(source, Name).filter(({ Default }) => Default)
       if (mainPorts.some((port) => Protocol === 'tcp' || Protocol === port.Protocol)) continue
       throw meshError('ENTRY_INVALID', {

@@ -3,6 +3,7 @@
  * webhook. xds/stability/events.test.ts checks this list against the rendered listeners.
  */
 import type { ConfigEntry } from '#codec'
+import { defaultProtocolOf } from '../chains/service-protocol.ts'
 
 /** Returns the values at a dotted path that are not zero values. The path continues into each item of a list. */
 function valuesAt(value: unknown, path: string): readonly unknown[] {
@@ -143,7 +144,7 @@ export const DRAINING_CHANGES: readonly (readonly [change: string, kinds: readon
  */
 export function findDrainWarnings(before: Entry, after: Entry, proxyDefaults?: ConfigEntry): string[] {
   const kind = (after ?? before)?.Kind ?? ''
-  const [defaultProtocol = 'tcp'] = textsAt(proxyDefaults, 'Config.protocol')
+  const defaultProtocol = defaultProtocolOf([before, after], proxyDefaults)
   return DRAINING_CHANGES.filter(
     ([, kinds, applies]) => kinds.includes(kind) && applies(before, after, defaultProtocol),
   ).map(([change]) => drainWarning(change))

@@ -17,6 +17,10 @@ export interface ConfigEntrySource {
   all<K extends ConfigEntryKind>(kind: K): readonly ConfigEntryOfKind<K>[]
   /** Absent if only config entries decide protocols. */
   readonly kubernetes?: KubernetesPortSource | undefined
+  /** Set by `withoutInheritedProtocols()`. */
+  readonly inheritsNoProtocol?: boolean
+  /** For a write: the servers that replicate it, and read a service-defaults without `Protocol` as `tcp`. */
+  readonly serversWithoutInheritance?: readonly string[] | undefined
   /** Whether a subset exists only in a local entry, and is unknown to the gateways of the datacenter that has the target. */
   readonly isUnroutable?:
     | ((target: Readonly<Record<'service' | 'subset' | 'datacenter', string>>) => boolean)

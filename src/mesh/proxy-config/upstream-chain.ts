@@ -19,8 +19,8 @@ import {
   ServiceRoute,
 } from '#codec'
 import { compileDiscoveryChain } from '../chains/compile.ts'
-import { serviceProtocol } from '../chains/context.ts'
 import { compileServiceChain, withUniformProtocol } from '../chains/port-chains.ts'
+import { serviceProtocol } from '../chains/service-protocol.ts'
 import type { ConfigEntrySource } from '../entries/entry-source.ts'
 import { meshError } from '../errors.ts'
 import { isL7Protocol, serviceSni, sniForEndpointSelector } from '../names.ts'
@@ -34,7 +34,8 @@ type Query = Pick<
   'chain' | 'port' | 'host' | 'servicePort' | 'clusterSet' | 'routeProtocol' | 'excludedFailover'
 >
 
-const DEFAULTS_KINDS: ReadonlySet<string> = new Set(['proxy-defaults', 'service-defaults'])
+/** The kinds that decide a service's protocol. */
+const DEFAULTS_KINDS: ReadonlySet<string> = new Set(['proxy-defaults', 'service-defaults', 'terminating-gateway'])
 
 const defaultsOf = (source: ConfigEntrySource): ConfigEntrySource => ({
   get: (kind, name) => (DEFAULTS_KINDS.has(kind) ? source.get(kind, name) : undefined),

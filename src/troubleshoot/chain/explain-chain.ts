@@ -80,7 +80,8 @@ class Explanation {
     if (overrides.overrideProtocol && overrides.overrideProtocol === chain.Protocol) return this.#caller
     if (this.#entry('service-defaults', chain.ServiceName)?.Protocol) return `service-defaults/${chain.ServiceName}`
     const everyone = this.#entry('proxy-defaults', 'global')
-    return everyone?.Protocol || everyone?.Config?.['protocol'] ? 'proxy-defaults/global' : ''
+    const configured = everyone?.Protocol || everyone?.Config?.['protocol']
+    return String(configured).toLowerCase() === chain.Protocol ? 'proxy-defaults/global' : ''
   }
 
   /** Explains the chain node `key` and its descendants. `service` is the service name before any redirects. */

@@ -4,7 +4,7 @@
  */
 import { foldCase, isWildcardName } from '#base'
 import type { ConfigEntry } from '#codec'
-import { copiesOf, findDrainWarnings, findEgressWarnings, LOCAL_KINDS } from '#mesh'
+import { copiesOf, defaultProtocolOf, findDrainWarnings, findEgressWarnings, LOCAL_KINDS } from '#mesh'
 import { SCOPE_ANNOTATION } from '../../definitions/custom-resources.ts'
 import { ownerNameOf } from '../../definitions/entry-owners.ts'
 import { guardsOf, hasPartIn, missingGrantOf, ownerOfEntry } from '../entries/entry-copies.ts'
@@ -35,11 +35,6 @@ export interface EntryChange {
 type Entry = ConfigEntry | undefined
 
 const MAX_NAMED = 3
-
-function protocolOf(entry: ConfigEntry): string {
-  if (entry.Kind === 'proxy-defaults') return foldCase(String(entry.Config?.['protocol'] || 'tcp'))
-  return foldCase((entry.Kind === 'service-defaults' && entry.Protocol) || 'tcp')
-}
 
 const subsetsOf = (entry: Entry) => (entry?.Kind === 'service-resolver' ? Object.keys(entry.Subsets ?? {}) : [])
 
@@ -151,6 +146,10 @@ function findRolloutWarnings(
 ): readonly string[] {
   if (after === undefined || old === undefined) return []
   const warnings: string[] = []
+  const protocolOf = (entry: ConfigEntry) =>
+    entry.Kind === 'service-defaults'
+      ? foldCase(entry.Protocol) || defaultProtocolOf([old, after], context.applied?.proxyDefaults)
+      : defaultProtocolOf([], entry)
   const [from, to] = [protocolOf(old), protocolOf(after)]
   // A cluster that follows the federation's entry ends a disagreement.
   if (from !== to && !(federation && protocolOf(federation) === to))
