@@ -34,6 +34,7 @@ export { compileServiceChain, L7_KINDS } from './chains/port-chains.ts'
 export { defaultProxyMode, resolveServiceConfig } from './chains/service-config.ts'
 export { defaultProtocolOf, inheritsProtocol, serviceProtocol } from './chains/service-protocol.ts'
 export { filterForUnsplitCalls } from './chains/unsplit-calls.ts'
+export { mergePassiveHealthChecks, withUpstreamDefaults } from './chains/upstream-defaults.ts'
 export * from './cluster-names.ts'
 export {
   advertisedAddress,

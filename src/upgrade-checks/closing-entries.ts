@@ -1,6 +1,7 @@
 /**
  * Finds the config entries under which 0.6.0 passed calls that this release closes.
  */
+import { isDeepStrictEqual } from 'node:util'
 import { foldCase, intentionPatternCovers } from '#base'
 import { type ConfigEntry, configEntryName, NodeService, type ServiceDefaults, type ServiceIntentions } from '#codec'
 import {
@@ -13,7 +14,9 @@ import {
   isL7Protocol,
   isRequiredExtension,
   linksToDestination,
+  mergePassiveHealthChecks,
   serviceProtocol,
+  withUpstreamDefaults,
 } from '#mesh'
 
 const GATEWAY_KINDS = ['terminating-gateway', 'ingress-gateway', 'api-gateway'] as const
@@ -78,9 +81,26 @@ function* intentionChanges(entry: ServiceIntentions): Generator<Change> {
     yield ['a header name with "_" that denies or needs a JWT will also match with "-"', 'check what its callers send']
 }
 
+function inheritsMoreLimits(entry: ConfigEntry): boolean {
+  if (entry.Kind === 'service-defaults') {
+    const { Overrides, Defaults } = entry.UpstreamConfig ?? {}
+    return Overrides?.some((own) => own && !isDeepStrictEqual(own, withUpstreamDefaults(own, Defaults))) ?? false
+  }
+  if (entry.Kind !== 'ingress-gateway') return false
+  const all = entry.Defaults?.PassiveHealthCheck ?? null
+  return (entry.Listeners ?? [])
+    .flatMap(({ Services }) => Services ?? [])
+    .some(({ PassiveHealthCheck: own }) => own && !isDeepStrictEqual(own, mergePassiveHealthChecks(own, all)))
+}
+
 function* changesOf(entry: ConfigEntry, others: Others): Generator<Change> {
   for (const conflict of findUnenforceableProtections(entry))
     yield [`${conflict}, so that traffic will be closed`, 'correct or remove the setting']
+  if (inheritsMoreLimits(entry))
+    yield [
+      "the fields that an upstream's Limits or PassiveHealthCheck omits will come from Defaults",
+      'set them for that upstream',
+    ]
   if (entry.Kind === 'service-intentions') yield* intentionChanges(entry)
   const Service = configEntryName(entry)
   const Kind = GATEWAY_KINDS.find((each) => each === entry.Kind)

@@ -237,3 +237,15 @@ test('a service-defaults that begins to inherit its protocol is named, with the 
     /^.*"api": it sets no protocol, .* will use http .*\n.*"api": the "\*" of ingress-gateway "in" will expose it.*$/,
   )
 })
+
+test('an override that begins to inherit a limit is named', async () => {
+  const cluster = new FakeCluster({ qualifiedNames: true })
+  const entry = (Name: string, Limits: object) => ({
+    Kind: 'service-defaults',
+    Name,
+    UpstreamConfig: { Defaults: { Limits: { MaxConnections: 3 } }, Overrides: [{ Name: 'db', Limits }] },
+  })
+  const entries = [entry('partial', { MaxPendingRequests: 5 }), entry('complete', { MaxConnections: 5 })]
+  cluster.api = (request) => entries.filter(({ Kind }) => request.path.endsWith(Kind)).map((Entry) => ({ Entry }))
+  assert.match((await warnings(cluster, '0.6')).join('\n'), /^.*"partial": .* will come from Defaults.*$/)
+})

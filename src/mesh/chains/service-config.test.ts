@@ -122,3 +122,19 @@ test('a transparent proxy receives the config of upstreams that it did not decla
     ['db', '*'],
   )
 })
+
+test('an override keeps the fields of the default limits and outlier detection that it omits', () => {
+  const UpstreamConfig = {
+    Defaults: {
+      Limits: { MaxConnections: 3, MaxPendingRequests: 4 },
+      PassiveHealthCheck: { MaxFailures: 2, EnforcingConsecutive5xx: 50 },
+    },
+    Overrides: [{ Name: 'db', Limits: { MaxConnections: 9 }, PassiveHealthCheck: { EnforcingConsecutive5xx: 0 } }],
+  }
+  const query = { service: 'web', mode: '', meshGatewayMode: '', upstreams: [upstream('db')] }
+  const resolved = resolveServiceConfig(entries({ Kind: 'service-defaults', Name: 'web', UpstreamConfig }), query)
+  assert.deepEqual(resolved.UpstreamConfigs?.[0]?.Config, {
+    limits: { MaxConnections: 9n, MaxPendingRequests: 4n },
+    passive_health_check: { Interval: 0n, MaxFailures: 2n, EnforcingConsecutive5xx: 0n },
+  })
+})

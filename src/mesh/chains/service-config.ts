@@ -16,6 +16,7 @@ import {
 } from '#codec'
 import type { ConfigEntrySource } from '../entries/entry-source.ts'
 import { serviceProtocol, withoutInheritedProtocols } from './service-protocol.ts'
+import { withUpstreamDefaults } from './upstream-defaults.ts'
 
 type Config = Readonly<Record<string, MsgpackValue>>
 
@@ -118,7 +119,14 @@ function upstreamConfigs(
   const wildcard = defaults === undefined ? {} : upstreamConfig(defaults)
   const configs = [...named.values()].flatMap((upstream) => {
     const override = overrides.find(({ Name, Peer }) => Name === upstream.ServiceName.Name && Peer === upstream.Peer)
-    const Config = oneUpstream(source, question, base, upstream, wildcard, override)
+    const Config = oneUpstream(
+      source,
+      question,
+      base,
+      upstream,
+      wildcard,
+      override && withUpstreamDefaults(override, defaults),
+    )
     return Object.keys(Config).length === 0 ? [] : [OpaqueUpstreamConfig.of({ Upstream: upstream, Config })]
   })
   if (transparent && Object.keys(wildcard).length > 0) {

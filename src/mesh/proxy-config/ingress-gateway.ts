@@ -6,6 +6,7 @@
 
 import { wildcardAddress } from '#base'
 import type { GatewayService, IngressGateway, IngressListener, MsgpackValue, Node } from '#codec'
+import { mergePassiveHealthChecks } from '../chains/upstream-defaults.ts'
 import { findServiceNameForSniProblem } from '../entries/envoy/values.ts'
 import { findIngressListenerConflict } from '../entries/unenforceable.ts'
 import { isL7Protocol } from '../names.ts'
@@ -138,7 +139,7 @@ function limitsOf(own: Limits, all: Limits | null): Config {
     max_pending_requests: own.MaxPendingRequests || all?.MaxPendingRequests,
     max_concurrent_requests: own.MaxConcurrentRequests || all?.MaxConcurrentRequests,
   }).flatMap(([name, limit]) => (limit ? [[name, limit] as const] : []))
-  const check = own.PassiveHealthCheck ?? all?.PassiveHealthCheck ?? null
+  const check = mergePassiveHealthChecks(own.PassiveHealthCheck, all?.PassiveHealthCheck ?? null)
   return {
     ...(limits.length === 0 ? {} : { limits: Object.fromEntries(limits) }),
     ...(check === null ? {} : { passive_health_check: check }),
