@@ -108,7 +108,7 @@ export const RESOURCES: Readonly<Record<string, ResourceDescription>> = {
     spec: { protocol: 'http', maxInboundConnections: 1024 },
     fields: {
       protocol:
-        '`tcp` (default), `http`, `http2` or `grpc`. Routers, splitters and L7 intentions need a protocol other than `tcp`.',
+        '`tcp`, `http`, `http2` or `grpc`; by default [inherited](services.md#protocols). Routers, splitters and L7 intentions need HTTP or gRPC.',
       ...PROXY_SETTINGS,
       externalSNI: 'The TLS server name (SNI) that callers send, for a service that another system manages.',
       'upstreamConfig.overrides': ['UpstreamConfig', "Settings for this service's calls to individual upstreams."],
