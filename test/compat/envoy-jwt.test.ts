@@ -8,7 +8,7 @@ import { Agent, request } from 'node:https'
 import { after, before, test } from 'node:test'
 import { eventually } from '../support/eventually.ts'
 import { startTokenIssuer, TOKEN_AUDIENCE, type TokenIssuer, type TokenRequest } from '../support/token-issuer.ts'
-import { type Listener, LOOPBACK, ParityWorld, responds, send, tlsOptions } from './parity-world.ts'
+import { type Listener, LOOPBACK, ParityWorld, type Request, responds, send, tlsOptions } from './parity-world.ts'
 
 const world = new ParityWorld()
 const [web, partner] = [world.leaf('web'), world.leaf('partner')]
@@ -151,6 +151,51 @@ test('the application gets the token, and only verified claims in the payload he
       assert.deepEqual([status, received?.headers['x-claims']], [200, undefined], to.name)
     }
   }
+})
+
+test('a provider removes a token only for the callers whose intention names it', async () => {
+  const Header = { Name: 'Authorization', ValuePrefix: 'Bearer ' }
+  const Locations = [{ Header }, { QueryParam: { Name: 'jwt' } }, { Cookie: { Name: 'jwt' } }]
+  await world.write(login({ Locations }))
+  await world.write({ ...issuer.entry('second'), Issuer: 'another' })
+  const requiring = (Name: string) => [{ Action: 'allow', JWT: { Providers: [{ Name }] } }]
+  const intend = (provider: string) =>
+    world.intend([
+      { Name: 'web', Action: 'allow' },
+      { Name: 'partner', Permissions: PERMISSIONS },
+      { Name: 'batch', Permissions: [needs('/other', [], provider), { Action: 'allow', HTTP: { PathExact: '/any' } }] },
+      { Name: '*', Permissions: requiring('login') },
+    ])
+  await intend('second')
+  const token = await issuer.token()
+  const [authorization, cookie, path] = [`Bearer ${token}`, `jwt=${token}`, `/any?z=1&jwt=${token}&a=%2F`]
+  const assertKeeps = async (to: Listener, caller: string, isKept: boolean) => {
+    const seen = async (sent: Request) => {
+      const { status, received } = await send(to, sent, world.leaf(caller))
+      assert.equal(status, 200, `${to.name}: ${caller}`)
+      assert.doesNotMatch(String(received?.headers['x-claims']), /forged/)
+      return received!
+    }
+    const withHeader = await seen({ path: '/any', headers: { authorization, 'x-claims': 'forged' } })
+    assert.equal(withHeader.headers.authorization, isKept ? authorization : undefined, `${to.name}: ${caller}`)
+    const { url, headers } = await seen({ path })
+    assert.ok(isKept ? url === path : !url?.includes(token), `${to.name}: ${caller}: ${url}`)
+    assert.equal(headers.authorization, undefined)
+    assert.equal((await seen({ path: '/any', headers: { cookie } })).headers.cookie, cookie)
+  }
+  for (const to of envoys()) {
+    await eventually(`${to.name} removes the token`, () => assertKeeps(to, 'anyone', false))
+    await assertKeeps(to, 'partner', false)
+    for (const caller of ['web', 'batch']) await assertKeeps(to, caller, true)
+    const { received } = await send(to, { path: '/any', headers: { 'x-claims': 'forged' } }, web)
+    assert.deepEqual([received?.url, received?.headers['x-claims']], ['/any', undefined])
+    assert.equal((await respond(to, {})).status, 401)
+  }
+  await intend('login')
+  for (const to of envoys()) await eventually(`${to.name} follows the edit`, () => assertKeeps(to, 'batch', false))
+  await world.write(login())
+  await permit()
+  await awaitAccepted({}, `/any?access_token=${token}`)
 })
 
 test('a request gets 401 only if a token would have admitted it', async () => {

@@ -7,6 +7,7 @@ import { packAny } from '../messages.ts'
 import { PLAINTEXT_STAT_PREFIX } from '../plaintext.ts'
 import { typedStruct } from '../resources/authorization/issuer-rbac.ts'
 import { jwtMetadataMatcher } from '../resources/authorization/json-web-tokens.ts'
+import { TOKEN_KEEPER_PREFIX } from '../resources/authorization/token-checks.ts'
 import { httpConnectionManager, luaFilter, tcpProxyFilter } from '../resources/http-manager.ts'
 import { PERMISSIVE_STAT_PREFIX } from '../resources/inbound/inbound.ts'
 import type { Filter } from '../resources/kinds.ts'
@@ -31,6 +32,15 @@ test('plaintext connections stay when their port begins to parse requests, but n
 test('connections stay when their routes begin to remove an identity header, but not for any other header', () => {
   assert.ok(isHarmless([parser('exposed')], [parser('exposed', ['x-envoy-external-address'])]))
   assert.ok(!isHarmless([parser('exposed')], [parser('exposed', ['x-role'])]))
+})
+
+test('connections that cannot be asked to reconnect stay when their chain begins to keep tokens', () => {
+  const having = (...names: string[]) => {
+    const filters = names.map((name) => ({ name }))
+    return [httpConnectionManager('application', { statPrefix: 'public', protocol: 'http', routes: 'own', filters })]
+  }
+  assert.ok(isHarmless(having('jwt_authn:api'), having(`${TOKEN_KEEPER_PREFIX}save:api`, 'jwt_authn:api')))
+  assert.ok(!isHarmless(having(), having(`${TOKEN_KEEPER_PREFIX}save:api`, 'jwt_authn:api')))
 })
 
 test('HTTP connections stay when a filter leaves a deprecated field, but not when the value changes', () => {

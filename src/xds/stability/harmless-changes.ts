@@ -10,7 +10,11 @@ import { withVmRestriction } from '../extensions/wasm.ts'
 import { typeUrlOf } from '../messages.ts'
 import { PLAINTEXT_STAT_PREFIX } from '../plaintext.ts'
 import { ISSUER_FILTER_NAME } from '../resources/authorization/issuer-rbac.ts'
-import { DISCOVERED_JWT_PREFIX, withSourcedClaims } from '../resources/authorization/token-checks.ts'
+import {
+  DISCOVERED_JWT_PREFIX,
+  TOKEN_KEEPER_PREFIX,
+  withSourcedClaims,
+} from '../resources/authorization/token-checks.ts'
 import { ACCESS_FILTER_NAMES } from '../resources/gateways/ingress-access.ts'
 import { HTTP2_WINDOWS } from '../resources/hops.ts'
 import { PERMISSIVE_STAT_PREFIX } from '../resources/inbound/inbound.ts'
@@ -63,6 +67,7 @@ export function isHarmlessChange(earlier: FilterChain, current: FilterChain, sco
   const matters = ({ name = '' }: Filter) =>
     !ignored.has(name) &&
     !name.startsWith(RECONNECT_FILTER_PREFIX) &&
+    !name.startsWith(TOKEN_KEEPER_PREFIX) &&
     !(reconnects && name.startsWith(DISCOVERED_JWT_PREFIX))
   // An outbound TCP connection was routed when it was opened. That also holds if its port gets an HTTPRoute.
   const isRouted = scope.isOutbound && !isHttpChain(earlier)

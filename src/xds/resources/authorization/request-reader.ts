@@ -73,7 +73,7 @@ export function intentionLuaFilter(rules: readonly IntentionRule[]): HttpFilter 
 }
 
 /** Quotes user input as a Lua string literal, escaping every byte that could have a special meaning in Lua. */
-function quoted(text: string): string {
+export function quoted(text: string): string {
   const bytes = Buffer.from(text).toString('latin1')
   return `"${bytes.replace(/[^\w:.-]/g, (byte) => `\\${String(byte.charCodeAt(0)).padStart(3, '0')}`)}"`
 }

@@ -4,17 +4,19 @@
  *
  * - The filter's configuration moves to ECDS, so that editing a provider drains nothing.
  * - RBAC shadow rules tell whether a token would have admitted a denied request, which then gets 401 instead of 403.
+ * - A provider removes its tokens only for the callers whose intentions name it.
  * - Conditions on claims use `sourced_metadata` instead of RBAC's deprecated `metadata`.
  */
 import { isDeepStrictEqual } from 'node:util'
 import type { ProxyConfig } from '#mesh'
 import { type AnyMessage, type Message, packAny } from '../../messages.ts'
-import { discoveredFilter } from '../../stability/filter-discovery.ts'
+import { configTypeOf, discoveredFilter } from '../../stability/filter-discovery.ts'
 import { peerInName } from '../inbound/peer-chains.ts'
 import type { ExtensionConfig, FilterChain, HttpFilter, ProxyResources } from '../kinds.ts'
 import { type HttpConnectionManagerConfig, mapFilterChains, mapTerminalFilters } from '../listener-settings.ts'
 import { commonTlsContextOf } from '../tls/tls.ts'
 import { failureOf, JWT_FILTER_NAME, jwtMetadataMatcher } from './json-web-tokens.ts'
+import { tokenKeepers } from './kept-tokens.ts'
 
 const JWT_TYPE = 'envoy.extensions.filters.http.jwt_authn.v3.JwtAuthentication'
 type Provider = Message<'envoy.extensions.filters.http.jwt_authn.v3.JwtProvider'>
@@ -23,6 +25,8 @@ type Manager = AnyMessage & HttpConnectionManagerConfig
 
 /** Starts the names of the filters that this file adds. */
 export const DISCOVERED_JWT_PREFIX = 'jwt_authn:'
+/** Starts the names of those that only give callers their tokens back. */
+export const TOKEN_KEEPER_PREFIX = `${DISCOVERED_JWT_PREFIX}keep:`
 /** Envoy's reason for rejecting a token for whose provider it has no keys. */
 export const NO_KEYS_MESSAGE = 'Jwks remote fetch is failed'
 const RBAC_FILTER = 'envoy.filters.http.rbac'
@@ -122,11 +126,11 @@ function withChallenges({ local_reply_config: replies }: Manager): Manager['loca
   }
 }
 
-/** Names a chain's filter after its service and its destination, which no edit of an intention or a provider changes. */
+/** Names a chain's filters after its service and its destination, which no edit of an intention or a provider changes. */
 function filterNameOf(chain: FilterChain, { rds, route_config }: Manager): string {
   const leaf = commonTlsContextOf(chain.transport_socket)?.tls_certificate_sds_secret_configs?.[0]?.name
   const destination = rds?.route_config_name ?? route_config?.virtual_hosts?.[0]?.routes?.at(-1)?.route?.cluster
-  return `${DISCOVERED_JWT_PREFIX}${leaf}:${destination}${peerInName(chain.name)?.suffix ?? ''}`
+  return `${leaf}:${destination}${peerInName(chain.name)?.suffix ?? ''}`
 }
 
 /** The pipeline's stage. It skips escape hatches, whose RBAC filter has another name. */
@@ -134,12 +138,13 @@ export function withTokenChecks({ Kind }: ProxyConfig, resources: ProxyResources
   if (Kind !== 'connect-proxy' && Kind !== 'terminating-gateway') return resources
   const configs = new Map<string, ExtensionConfig>()
   let hasChecks = false
-  const discovered = (name: string, typed_config: AnyMessage): HttpFilter => {
+  const discovered = (name: string, typed_config: AnyMessage, inlineName = name): HttpFilter => {
     const { filter, resource } = discoveredFilter(name, typed_config)
-    if (!isDeepStrictEqual(configs.get(name) ?? resource, resource)) return { name: JWT_FILTER_NAME, typed_config }
+    if (!isDeepStrictEqual(configs.get(name) ?? resource, resource)) return { name: inlineName, typed_config }
     configs.set(name, resource)
-    // Without its resource, the filter would fail every request. This default verifies no token instead.
-    return { ...filter, config_discovery: { ...filter.config_discovery, default_config: packAny(JWT_TYPE, {}) } }
+    // Without its resource, the filter would fail every request. This default does nothing instead.
+    const default_config = { '@type': configTypeOf(typed_config) }
+    return { ...filter, config_discovery: { ...filter.config_discovery, default_config } }
   }
   const complete = (chain: FilterChain, manager: Manager): AnyMessage => {
     const filters = manager.http_filters ?? []
@@ -151,12 +156,20 @@ export function withTokenChecks({ Kind }: ProxyConfig, resources: ProxyResources
     const providers = Object.fromEntries(
       Object.entries(own.providers ?? {}).map(([name, provider]) => [name, withProviderDefaults(name, provider)]),
     )
-    const shadow_rules = shadowRules(rbac.typed_config['rules'] as Rules, Object.values(providers))
+    const rules = rbac.typed_config['rules'] as Rules
+    const shadow_rules = shadowRules(rules, Object.values(providers))
     const typed_config = { ...jwt.typed_config, providers }
     // After Envoy has rejected an ECDS resource for a missing file, it acknowledges a retry without applying it.
     const readsFile = Object.values(providers).some(({ local_jwks }) => local_jwks?.filename)
+    const name = filterNameOf(chain, manager)
+    const verifier = readsFile
+      ? { ...jwt, typed_config }
+      : discovered(DISCOVERED_JWT_PREFIX + name, typed_config, JWT_FILTER_NAME)
+    const { before, after } = tokenKeepers(rules, Object.values(providers))
+    const keepers = (byRole: typeof before) =>
+      Object.entries(byRole).map(([role, config]) => discovered(`${TOKEN_KEEPER_PREFIX}${role}:${name}`, config))
     const replaced = new Map([
-      [jwt, [readsFile ? { ...jwt, typed_config } : discovered(filterNameOf(chain, manager), typed_config)]],
+      [jwt, [...keepers(before), verifier, ...keepers(after)]],
       [rbac, [challengeFilter(shadow_rules), rbac].map(withSourcedClaims)],
     ])
     const http_filters = filters.flatMap((each) => replaced.get(each) ?? each)
