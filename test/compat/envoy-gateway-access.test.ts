@@ -107,11 +107,15 @@ before(async () => {
   await world.put('internal/gateway-api', {
     PutGateways: [{ Service: 'edge', Namespace: 'shop', Name: 'edge', Listeners }],
   })
-  await world.write(okta.entry('okta', { CacheDuration: '1s' }), other.entry('other'), {
-    Kind: 'service-defaults',
-    Name: 'app',
-    Protocol: 'http',
-  })
+  await world.write(
+    { ...okta.entry('okta', { CacheDuration: '1s' }), Forwarding: { HeaderName: 'X-Claims' } },
+    other.entry('other'),
+    {
+      Kind: 'service-defaults',
+      Name: 'app',
+      Protocol: 'http',
+    },
+  )
   await publish('open', [rule('/')])
   const binary = LONG ? OLD_ENVOY : ENVOY
   await Promise.all([
@@ -175,6 +179,10 @@ test('a rule that requires a token responds with 401 or 403, and passes a good t
   await becomes(401, '/admin')
   await becomes(200, '/admin', admin)
   assert.equal((await call('/admin', admin)).seen.authorization, admin.authorization)
+  const forged = { ...admin, 'x-claims': 'forged' }
+  assert.equal((await call('/admin', forged)).seen['x-claims'], admin.authorization.split('.')[1])
+  const { seen } = await call('/', forged)
+  assert.deepEqual([seen.authorization, seen['x-claims']], [admin.authorization, undefined])
   assert.equal((await call('/admin')).headers['www-authenticate'], 'Bearer')
   for (const bad of [
     await bearer(okta, { groups: ['admin'] }, true),

@@ -139,18 +139,19 @@ export interface RouteChecks {
 
 /** Adds checks to a rule's Envoy routes. If a check cannot be made, the rule's requests get status 500. */
 export function withChecks(
-  routes: readonly Route[],
+  unchecked: readonly Route[],
   { tokens, auth }: RouteChecks,
   providers: readonly JwtProvider[],
   upstreams: ReadonlyMap<string, ResolvedUpstream>,
 ): readonly Route[] {
+  const names = jwtProviderNames(tokens).filter((name) => providers.some(({ Name }) => Name === name))
+  const routes = withoutForgedClaims(unchecked, providers, names, auth)
   if (tokens.length === 0 && !auth) return routes
   const required = tokens.map((requirement) => jwtConditionsByProvider(requirement, providers))
   const upstream = upstreams.get(auth?.Upstream ?? '')
   const cluster = auth && !upstream?.IsDenied ? largestClusterOf(auth, auth, { upstreams }) : undefined
   if (required.some(({ length }) => length === 0) || (auth && !cluster))
     return routes.flatMap((each) => [failing(marked(each), 500), failing(each, 500)])
-  const names = jwtProviderNames(tokens).filter((name) => providers.some(({ Name }) => Name === name))
   const filters = {
     ...(tokens.length > 0 && tokenFilters(required, requirementNameOf(names))),
     ...(auth && cluster && authFilters(auth, cluster)),
@@ -167,6 +168,28 @@ export function withChecks(
     },
     failing(route, 503),
   ])
+}
+
+/** Removes the claims headers that none of a rule's filters replaces, because its backend may also have a checked rule. */
+function withoutForgedClaims(
+  routes: readonly Route[],
+  providers: readonly JwtProvider[],
+  verified: readonly string[],
+  auth: RouteChecks['auth'],
+): readonly Route[] {
+  const headersOf = (some: readonly JwtProvider[]) =>
+    some.flatMap(({ Forwarding }) => Forwarding?.HeaderName.toLowerCase() || [])
+  const replaced = [
+    ...headersOf(providers.filter(({ Name }) => verified.length > 1 || Name === verified[0])),
+    ...(auth?.ResponseHeaders ?? []).map((name) => name.toLowerCase()),
+    ...CREDENTIALS,
+  ]
+  const forged = new Set(headersOf(providers).filter((name) => !replaced.includes(name)))
+  if (forged.size === 0) return routes
+  return routes.map((route) => ({
+    ...route,
+    request_headers_to_remove: [...(route.request_headers_to_remove ?? []), ...forged],
+  }))
 }
 
 const marked = (route: Route): Route => ({
