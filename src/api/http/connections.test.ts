@@ -109,7 +109,7 @@ test('a connection beyond http_max_conns_per_client gets a 429 for its request a
     await until(socket, /127.10.1.1:8300/)
   }
   const { status, headers } = await httpRequest(port, 'GET', '/v1/status/leader')
-  assert.deepEqual([status, headers['connection']], [429, 'close'])
+  assert.deepEqual([status, headers['connection'], headers['retry-after']], [429, 'close', '1'])
   assert.equal(refused('too many connections of this client'), 1)
   kept[0]?.write(get('/v1/status/leader'))
   await until(kept[0] ?? dial(), /200 OK/)

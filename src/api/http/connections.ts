@@ -8,7 +8,7 @@ import { type Clock, clientNetworkKey, formatHostPort, type Logger, type Metrics
 import { MAX_PENDING_CONNECTIONS, PendingConnections, RateLimitedLog } from '#net'
 import { apiError } from '../errors.ts'
 import { KEEP_ALIVE_TIMEOUT_MS } from './raw-response.ts'
-import type { ApiResponse } from './response.ts'
+import { type ApiResponse, RETRY_AFTER_HEADER } from './response.ts'
 
 /** Consul's default for `limits.http_max_conns_per_client`. */
 export const DEFAULT_MAX_CONNECTIONS_PER_CLIENT = 200
@@ -51,7 +51,7 @@ export const HTTP_LIMITS: HttpLimits = {
 const { message: REFUSAL_TEXT, status: REFUSAL_STATUS } = apiError('TOO_MANY_CONNECTIONS', {})
 const TOO_MANY_CONNECTIONS_RESPONSE: ApiResponse = {
   status: REFUSAL_STATUS,
-  headers: ['Content-Type', 'text/plain', 'Connection', 'close'],
+  headers: ['Content-Type', 'text/plain', 'Connection', 'close', ...RETRY_AFTER_HEADER],
   body: Buffer.from(`${REFUSAL_TEXT}\n`),
 }
 

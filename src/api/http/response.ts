@@ -28,6 +28,8 @@ export interface SerializedResponseHead {
 export const NO_BODY = Buffer.alloc(0)
 const JSON_TYPE: HeaderList = ['Content-Type', 'application/json']
 export const TEXT_CONTENT_TYPE_HEADER: HeaderList = ['Content-Type', 'text/plain; charset=utf-8']
+/** For a request over a limit. Nobody knows when a full queue will have room, so this is only the shortest pause. */
+export const RETRY_AFTER_HEADER: HeaderList = ['Retry-After', '1']
 
 /**
  * The header that reports the default ACL policy. If ACLs are enabled, the HTTP server replaces its value with the
@@ -74,5 +76,6 @@ export function bodylessResponse(status: number, headers: HeaderList = []): ApiR
 }
 
 export function errorResponse(thrown: unknown, headers: HeaderList = []): ApiResponse {
-  return textResponse(thrown instanceof HanseError ? thrown.status : 500, errorMessageOf(thrown), headers)
+  const status = thrown instanceof HanseError ? thrown.status : 500
+  return textResponse(status, errorMessageOf(thrown), status === 429 ? [...headers, ...RETRY_AFTER_HEADER] : headers)
 }
