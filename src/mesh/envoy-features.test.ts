@@ -16,6 +16,7 @@ test('each option begins with its Envoy version', () => {
     'dialsCallersAddress',
     'retryListeners',
     'keyedRateLimits',
+    'celHeaders',
     'acceptsInstanceSni',
   ])
   assert.deepEqual(added('1.36.1', '1.36.2'), ['hybridKeyExchange'])

@@ -104,6 +104,8 @@ export function resolveEnvoyFeatures(build: EnvoyBuild) {
 
     /** The local rate limit filter keeps a bucket for each caller or address. */
     keyedRateLimits: since(1, 36),
+    /** A route's response headers can have CEL in their values. */
+    celHeaders: since(1, 36),
     /** A mesh gateway can forward an instance SNI to its service. */
     acceptsInstanceSni: since(1, 36),
     /** A mesh gateway selects the instance that an SNI names, instead of any healthy instance. */

@@ -31,6 +31,7 @@ const application = () => createServer((_, response) => response.end()).unref()
 async function send(options: RequestOptions) {
   const sent = (options.agent instanceof TlsAgent ? tlsRequest : request)({ host: LOOPBACK, ...options }).end()
   const [response] = (await once(sent, 'response')) as [IncomingMessage]
+  if (response.statusCode === 429) assert.equal(response.headers['retry-after'], '1')
   return { status: response.statusCode, body: await text(response), isReused: sent.reusedSocket }
 }
 

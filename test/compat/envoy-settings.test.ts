@@ -10,6 +10,7 @@ import { get as getTls } from 'node:https'
 import type { AddressInfo } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { after, before, test } from 'node:test'
+import { setTimeout as delay } from 'node:timers/promises'
 import { findFreePorts } from '#local'
 import type { Datacenter } from '../support/datacenter.ts'
 import { type Envoy, OLD_ENVOY, startEnvoy } from '../support/envoy.ts'
@@ -174,6 +175,43 @@ test("requests above a path's rate limit are rejected, and other requests are no
   const Routes = [{ PathExact: '/', RequestsPerSecond: 1 }]
   await write({ Kind: 'service-defaults', Name: 'api', Protocol: 'http', RateLimits: { InstanceLevel: { Routes } } })
   await answers(/^429 /)
+  await extend()
+  await answers(/^200 /)
+})
+
+test('a 429 says when the bucket that rejected the request has a token again', async () => {
+  const call = async (path: string, sent = {}) => {
+    const [response] = await once(
+      request({ host: LOOPBACK, port: upstream, path, headers: sent, agent: false }).end(),
+      'response',
+    )
+    const { statusCode, headers } = response.resume()
+    return [Number(headers['grpc-status'] ?? statusCode), headers['retry-after'], headers['grpc-retry-pushback-ms']]
+  }
+  const limit = (Arguments: object) => ({ Name: 'builtin/http/localratelimit', Arguments })
+  await write({
+    Kind: 'service-defaults',
+    Name: 'api',
+    Protocol: 'http',
+    RateLimits: { InstanceLevel: { Routes: [{ PathExact: '/scarce', RequestsPerSecond: 1 }] } },
+    EnvoyExtensions: [
+      limit({ MaxTokens: 40, TokensPerFill: 40, FillInterval: 60 }),
+      limit({ MaxTokens: 1_000, TokensPerFill: 1_000, FillInterval: 1 }),
+    ],
+  })
+  const rejects = (path: string, seconds: number, status = 429, sent = {}) =>
+    eventually(
+      `${path} is limited`,
+      async () => assert.deepEqual(await call(path, sent), [status, `${seconds}`, `${seconds}000`]),
+      {
+        pollMs: 1,
+      },
+    )
+  await rejects('/', 2)
+  await rejects('/', 2, 8, { 'content-type': 'application/grpc' })
+  await delay(2_000)
+  assert.deepEqual(await call('/'), [200, undefined, undefined])
+  await rejects('/scarce', 1)
   await extend()
   await answers(/^200 /)
 })

@@ -274,7 +274,7 @@ function extensionOf(read: ParsedExtension, isRequired: boolean, scope: Scope): 
     case 'builtin/ext-authz':
       return createExtAuthzExtension(read.arguments, proxy, context.envoy, isRequired)
     case 'builtin/http/localratelimit':
-      return createLocalRateLimitExtension(read.arguments)
+      return createLocalRateLimitExtension(read.arguments, proxy, context.envoy)
     case 'builtin/wasm':
       return createWasmExtension(read.arguments, proxy, context.envoy, isRequired)
     case 'builtin/aws/lambda':

@@ -1,6 +1,7 @@
 /**
  * Local rate limits for the requests to one instance: in total, for each caller, and at a gateway for each client
- * address. Excess requests get status 429. The limits are in the route tables, so that an edit changes no listener.
+ * address. Excess requests get status 429 and the time to retry. The limits are in the route tables, so that an edit
+ * changes no listener.
  */
 import { isKeyedRateLimit, type RateLimit, rateLimitPathRegex, type TokenRate } from '#mesh'
 import { type AnyMessage, packAny } from '../../messages.ts'
@@ -26,6 +27,18 @@ export interface TokenBucketSettings {
   readonly enabled?: number
   readonly enforced?: number
 }
+
+/**
+ * Returns the headers of a rejected request's response. Envoy refills a bucket continuously, so `seconds` need only
+ * cover one token.
+ *
+ * @param format - turns a value into a format string. Envoy omits a header whose value is empty.
+ */
+export const retryHeaders = (seconds: number, format = (value: string) => value) =>
+  Object.entries({ 'retry-after': seconds, 'grpc-retry-pushback-ms': seconds * 1_000 }).map(([key, value]) => ({
+    header: { key, value: format(String(value)) },
+    append_action: 'OVERWRITE_IF_EXISTS_OR_ADD' as const,
+  }))
 
 /** The filter's configuration, for a whole listener or for a route. */
 export function localRateLimitConfig({
@@ -89,8 +102,11 @@ function matchOf(limit: RateLimit): Route['match'] | undefined {
   return PathRegex === '' ? undefined : { safe_regex: { regex: PathRegex } }
 }
 
-const totalLimit = ({ Burst, PerSecond }: TokenRate): AnyMessage =>
-  localRateLimitConfig({ max: Burst, perFill: PerSecond, fillMs: 1_000 })
+const totalLimit = ({ Burst, PerSecond }: TokenRate): AnyMessage => ({
+  ...localRateLimitConfig({ max: Burst, perFill: PerSecond, fillMs: 1_000 }),
+  // Every bucket, also that of a caller or an address, gains at least one token in a second.
+  response_headers_to_add: retryHeaders(1),
+})
 
 /** Returns the limits that an Envoy can apply, and reports the others. */
 export function supportedRateLimits(limits: readonly RateLimit[], { envoy, onProblem }: RenderContext) {
