@@ -195,7 +195,7 @@ test('a 429 says when the bucket that rejected the request has a token again', a
     Protocol: 'http',
     RateLimits: { InstanceLevel: { Routes: [{ PathExact: '/scarce', RequestsPerSecond: 1 }] } },
     EnvoyExtensions: [
-      limit({ MaxTokens: 40, TokensPerFill: 40, FillInterval: 60 }),
+      limit({ MaxTokens: 2, TokensPerFill: 2, FillInterval: 3 }),
       limit({ MaxTokens: 1_000, TokensPerFill: 1_000, FillInterval: 1 }),
     ],
   })
@@ -212,6 +212,29 @@ test('a 429 says when the bucket that rejected the request has a token again', a
   await delay(2_000)
   assert.deepEqual(await call('/'), [200, undefined, undefined])
   await rejects('/scarce', 1)
+  await extend()
+  await answers(/^200 /)
+})
+
+test('a route retries a rejected request if it lists `envoy-ratelimited` or the status', async () => {
+  const RateLimits = { InstanceLevel: { RequestsPerSecond: 1 } }
+  await write({ Kind: 'service-defaults', Name: 'api', Protocol: 'http', RateLimits })
+  const rejections = async () => {
+    const { body } = await api.admin.request('GET', '/stats?filter=http_local_rate_limit.enforced')
+    return Number(/: (\d+)/.exec(String(body))?.[1])
+  }
+  const policies = [{ RetryOn: ['envoy-ratelimited'] }, { RetryOnStatusCodes: [429] }]
+  for (const [index, policy] of policies.entries()) {
+    const NumRetries = index + 1
+    await write({ Kind: 'service-router', Name: 'api', Routes: [{ Destination: { ...policy, NumRetries } }] })
+    await eventually(`a call is retried with ${JSON.stringify(policy)}`, async () => {
+      await ask()
+      const earlier = await rejections()
+      assert.match(await ask(), /^429 /)
+      assert.equal((await rejections()) - earlier, NumRetries + 1)
+    })
+  }
+  await datacenter.client.expect('DELETE', '/v1/config/service-router/api')
   await extend()
   await answers(/^200 /)
 })

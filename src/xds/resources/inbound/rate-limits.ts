@@ -14,6 +14,11 @@ import { msToProtoDuration } from '../values.ts'
 /** The filter name that routes refer to. The rate limit extension uses a different name and has its own limit. */
 export const RATE_LIMIT_FILTER_NAME = 'instance_rate_limits'
 const STAT_PREFIX = 'local_ratelimit'
+/**
+ * Marks a rejection for the retry condition `envoy-ratelimited`. Envoy's own `x-envoy-ratelimited` would stop the retries
+ * of the routes that list status 429 instead.
+ */
+export const RATE_LIMITED_HEADER = 'x-hanse-rate-limited'
 
 /** A token bucket. */
 export interface TokenBucketSettings {
@@ -35,10 +40,12 @@ export interface TokenBucketSettings {
  * @param format - turns a value into a format string. Envoy omits a header whose value is empty.
  */
 export const retryHeaders = (seconds: number, format = (value: string) => value) =>
-  Object.entries({ 'retry-after': seconds, 'grpc-retry-pushback-ms': seconds * 1_000 }).map(([key, value]) => ({
-    header: { key, value: format(String(value)) },
-    append_action: 'OVERWRITE_IF_EXISTS_OR_ADD' as const,
-  }))
+  Object.entries({ 'retry-after': seconds, 'grpc-retry-pushback-ms': seconds * 1_000, [RATE_LIMITED_HEADER]: 1 }).map(
+    ([key, value]) => ({
+      header: { key, value: format(String(value)) },
+      append_action: 'OVERWRITE_IF_EXISTS_OR_ADD' as const,
+    }),
+  )
 
 /** The filter's configuration, for a whole listener or for a route. */
 export function localRateLimitConfig({

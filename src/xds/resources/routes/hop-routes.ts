@@ -4,6 +4,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { ALREADY_SENT, DEFAULT_RETRY, FAILOVER_RETRY, REFUSED_HEADER } from '#mesh'
 import type { HopSettings } from '../hops.ts'
+import { RATE_LIMITED_HEADER } from '../inbound/rate-limits.ts'
 import type { Route, RouteConfiguration } from '../kinds.ts'
 import { renderForwarding } from './routes.ts'
 
@@ -18,6 +19,7 @@ const SAFE_RETRY = { retry_on: 'reset', num_retries: 1, retriable_request_header
 export const DEFAULT_POLICIES = [DEFAULT_RETRY, FAILOVER_RETRY].map((retry) => renderForwarding({ retry }).retry_policy)
 /** An absent header does not match an inverted range either. */
 const REFUSED = [{ name: REFUSED_HEADER, range_match: ALREADY_SENT, invert_match: true }]
+const RATE_LIMITED = { name: RATE_LIMITED_HEADER, present_match: true }
 /** The conditions that {@link withRefusalRetries} appends to `retry_on`. */
 export const REFUSAL_CONDITIONS = 'refused-stream,retriable-headers'
 
@@ -41,7 +43,8 @@ export const withRefusalRetries = (table: RouteConfiguration): RouteConfiguratio
     if (!policy) return [each]
     const missing = policy.retry_on?.includes(DEFAULT_RETRY.conditions) ? [] : [DEFAULT_RETRY.conditions]
     const retry_on = [policy.retry_on, REFUSAL_CONDITIONS, ...missing].join()
-    return [{ ...each, route: { ...each.route, retry_policy: { ...policy, retry_on, retriable_headers: REFUSED } } }]
+    const retriable_headers = retry_on.includes('envoy-ratelimited') ? [...REFUSED, RATE_LIMITED] : REFUSED
+    return [{ ...each, route: { ...each.route, retry_policy: { ...policy, retry_on, retriable_headers } } }]
   }),
   // An application that reflects its request's headers would otherwise write the marker for any client.
   request_headers_to_remove: [...(table.request_headers_to_remove ?? []), REFUSED_HEADER],
