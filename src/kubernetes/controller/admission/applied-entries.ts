@@ -5,7 +5,7 @@
  * Any pod can post a review, and the controller's token reads everything. A warning must therefore quote no stored entry,
  * and a stored entry is reduced to an outline, so that a comparison cannot confirm a guess of its content.
  */
-import { isWildcardName, raceWithAbort, SECOND_MS } from '#base'
+import { foldCase, isWildcardName, raceWithAbort, SECOND_MS } from '#base'
 import {
   clientError,
   effectiveEntriesResource,
@@ -17,7 +17,14 @@ import {
   readServiceLocations,
   serviceHealthResource,
 } from '#client'
-import { anyConfigEntry, type ConfigEntry, configEntryFromJson, configEntryName, string } from '#codec'
+import {
+  anyConfigEntry,
+  type ConfigEntry,
+  configEntryFromJson,
+  configEntryName,
+  type ServiceLocation,
+  string,
+} from '#codec'
 import { findNoEffectOnService, normalizeEntry, withoutOrigin } from '#mesh'
 import { RECORD_APIS } from '../../record-apis.ts'
 import { type FederationMembersReply, readFederationMembers } from '../federation/trust-api.ts'
@@ -30,8 +37,6 @@ export interface AppliedEntry {
   readonly federation: ConfigEntry | undefined
   /** Whether an entry that was written with `-local` hides the resource. */
   readonly isHidden: boolean
-  /** For intentions, the datacenters that have the destination; undefined if that is unknown. */
-  readonly datacenters: readonly string[] | undefined
 }
 
 /** What the servers have reported. */
@@ -47,6 +52,33 @@ export interface AppliedEntries {
   readonly related: readonly ConfigEntry[]
   /** The warnings about the settings of the written entry that have no effect on its service. */
   readonly noEffect?: readonly string[]
+  /** Where the written entries' services and backends are, by case-folded name; undefined if that is unknown. */
+  readonly locations?: ReadonlyMap<string, ServiceLocation> | undefined
+  /** The case-folded names of the services that a resolver redirects, which need no instances. */
+  readonly redirected?: ReadonlySet<string>
+}
+
+/** A service, or a subset of one. */
+export interface Backend {
+  readonly service: string
+  readonly subset: string
+}
+
+/** Returns the other services and the subsets to which an entry sends calls within the caller's datacenter. */
+export function backendsOf(entry: ConfigEntry): readonly Backend[] {
+  const name = configEntryName(entry)
+  return destinationsOf(entry)
+    .map(({ Service, ServiceSubset }) => ({ service: Service || name, subset: ServiceSubset }))
+    .filter(({ service, subset }) => subset !== '' || foldCase(service) !== foldCase(name))
+}
+
+function destinationsOf(entry: ConfigEntry): readonly { readonly Service: string; readonly ServiceSubset: string }[] {
+  if (entry.Kind === 'service-splitter') return (entry.Splits ?? []).filter(({ Weight }) => Weight > 0)
+  if (entry.Kind === 'service-router') return (entry.Routes ?? []).flatMap(({ Destination }) => Destination ?? [])
+  if (entry.Kind !== 'service-resolver') return []
+  const { Redirect, DefaultSubset } = entry
+  if (!Redirect) return [{ Service: '', ServiceSubset: DefaultSubset }]
+  return Redirect.Datacenter || Redirect.Peer || Redirect.SamenessGroup ? [] : [Redirect]
 }
 
 /** Keeps only an entry's name, its protocol, and the Meta that names the clusters that it comes from. */
@@ -67,23 +99,33 @@ async function readEntry(client: HttpClient, kind: string, name: string, signal:
     if (!clientError.is(error, 'API_STATUS') || error.facts['statusCode'] !== 404) throw error
     return undefined
   }
-  const isDestination = kind === 'service-intentions' && !isWildcardName(name)
-  const [stored, listed, locations] = await Promise.all([
+  const [stored, listed] = await Promise.all([
     client
       .get({ path: `/v1/config/${kind}/${encodePathSegment(name)}`, kind: anyConfigEntry }, { signal })
       .catch(absent),
     client.get(effectiveEntriesResource(kind, name), { signal }),
-    isDestination
-      ? readServiceLocations(client, { query: { service: name }, signal }).catch(() => undefined)
-      : undefined,
   ])
   const effective = listed[0]?.Entry
   return {
     effective: effective && outlineOf(effective),
     federation: stored && outlineOf(stored),
     isHidden: listed[0]?.Origin === 'api',
-    datacenters: locations?.flatMap(({ Datacenters }) => Datacenters ?? []),
   }
+}
+
+async function readPlaces(client: HttpClient, names: readonly string[], written: ConfigEntry, signal: AbortSignal) {
+  if (!written.Kind.startsWith('service-') || names.every(isWildcardName)) return {}
+  // One list bounds the requests, however many backends a review names.
+  const needsOthers = backendsOf(written).some(({ service }) => service !== configEntryName(written))
+  const query = needsOthers || names.length > 1 ? {} : { service: configEntryName(written) }
+  const [locations, resolvers] = await Promise.all([
+    readServiceLocations(client, { query, signal }),
+    needsOthers ? client.get(effectiveEntriesResource('service-resolver'), { signal }) : [],
+  ])
+  const redirected = resolvers.flatMap(({ Entry }) =>
+    Entry.Kind === 'service-resolver' && Entry.Redirect ? foldCase(Entry.Name) : [],
+  )
+  return { locations: new Map(locations.map((each) => [each.Service, each])), redirected: new Set(redirected) }
 }
 
 const readNoEffect = (client: HttpClient, entry: ConfigEntry, signal: AbortSignal) =>
@@ -107,7 +149,7 @@ export async function readAppliedEntries(
 ): Promise<AppliedEntries | undefined> {
   const signal = AbortSignal.timeout(TIMEOUT_MS)
   const read = async (client: HttpClient) => {
-    const [datacenters, entries, inherited, related, members, controllers, noEffect] = await Promise.all([
+    const [datacenters, entries, inherited, related, members, controllers, noEffect, places] = await Promise.all([
       client.get({ path: '/v1/catalog/datacenters', kind: nonNullList(string) }, { signal }),
       Promise.all(names.map(async (name) => [name, await readEntry(client, kind, name, signal)] as const)),
       kind === 'service-defaults' ? readEntry(client, 'proxy-defaults', 'global', signal) : undefined,
@@ -116,6 +158,7 @@ export async function readAppliedEntries(
       readFederationMembers(client).catch(() => undefined),
       readControllers(client, { signal }).catch(() => undefined),
       written ? readNoEffect(client, written, signal).catch(() => []) : [],
+      written ? readPlaces(client, names, written, signal).catch(() => ({})) : {},
     ])
     const active = members?.Members.flatMap(({ Datacenter, Status }) => (Status === 'active' ? Datacenter : []))
     return {
@@ -126,6 +169,7 @@ export async function readAppliedEntries(
       proxyDefaults: inherited?.effective,
       related: related.map(({ Entry }) => Entry),
       noEffect,
+      ...places,
     }
   }
   try {

@@ -7,7 +7,7 @@ import { request } from 'node:https'
 import { text } from 'node:stream/consumers'
 import { after as afterAll, test } from 'node:test'
 import { silentLogger } from '#base'
-import { createCertificate } from '#codec'
+import { createCertificate, ServiceSplitter } from '#codec'
 import type { Datacenter } from '../../../../test/support/datacenter.ts'
 import { eventually } from '../../../../test/support/eventually.ts'
 import { TestBed } from '../../../../test/support/federation.ts'
@@ -89,7 +89,7 @@ test('the warnings about a change compare it with what the servers apply', { tim
   assert.equal(await warn('ServiceIntentions', intentions('allow'), intentions('deny')), '')
 })
 
-test('a new resource warns of the other clusters that it will govern', { timeout: 60_000 }, async () => {
+test('a new resource warns of the other clusters only if it matters there', { timeout: 60_000 }, async () => {
   const { dc1, dc2 } = await pair()
   const connect = { dc1: connectTo(dc1), dc2: connectTo(dc2) }
   const resource = (spec: NonNullable<Spec>, annotations = {}) => ({ metadata: { name: 'api', annotations }, spec })
@@ -101,23 +101,68 @@ test('a new resource warns of the other clusters that it will govern', { timeout
     known: Partial<AppliedEntries> = {},
   ) {
     const changes = findEntryChanges(kind, { before, after }, datacenter, FLAT_SERVICE_NAMING)
-    const read = await readAppliedEntries(connect[datacenter], changes[0]?.after?.Kind ?? 'mesh', ['api'])
+    const written = changes[0]?.after
+    const read = await readAppliedEntries(connect[datacenter], written?.Kind ?? 'mesh', ['api'], undefined, written)
     const applied = { ...(read ?? assert.fail('the servers did not respond in time')), ...known }
     return changeWarnings(changes, { datacenter, applied }).join('\n')
   }
-  const spec = { connectTimeout: '3s' }
+  const register = (name: string) => {
+    const proxy = { DestinationServiceName: name }
+    const Service = { Kind: 'connect-proxy', Service: `${name}-proxy`, Port: 20_000, Proxy: proxy }
+    return { body: { Node: 'n1', Address: '127.0.0.1', Service } }
+  }
+  const spec = { redirect: { datacenter: 'dc1' } }
   const [resolver, scoped] = [resource(spec), resource(spec, { 'hanse/scope': 'cluster' })]
   const GOVERNS = /^Once it is published, .* "api" also governs the pods of "dc2", unless .* hanse\/scope: cluster$/
+  const intentions = (name: string, action: string) =>
+    resource({ destination: { name: 'api' }, sources: [{ name, action }] })
+  const split = (weight: number, to: object = { service: 'canary' }) =>
+    resource({ splits: [{ weight: 100 - weight }, { weight, ...to }] })
 
-  assert.match(await warn('dc1', 'ServiceResolver', resolver), GOVERNS)
+  assert.equal(await warn('dc1', 'ServiceResolver', resolver), '', 'dc2 does not have the service')
+  assert.equal(await warn('dc1', 'ServiceIntentions', intentions('web', 'deny')), '')
+  assert.equal(await warn('dc1', 'ServiceSplitter', split(30)), '')
+  assert.match(await warn('dc1', 'ServiceSplitter', split(30), undefined, { locations: undefined }), /may be missing/)
+  for (const { client } of [dc1, dc2]) await client.expect('PUT', '/v1/catalog/register', register('api'))
+  await eventually('dc1 knows the service', async () =>
+    assert.match(await warn('dc1', 'ServiceResolver', resolver), GOVERNS),
+  )
   assert.match(await warn('dc1', 'ServiceResolver', resolver, scoped), GOVERNS)
   assert.equal(await warn('dc1', 'ServiceResolver', scoped), '')
   assert.equal(await warn('dc1', 'ServiceResolver', resolver, resource({ connectTimeout: '1s' })), '')
   assert.equal(await warn('dc1', 'ServiceResolver', resolver, undefined, { datacenters: ['dc1'] }), '')
+  const siblings = { clusters: ['', 'blue'] }
   assert.match(
-    await warn('dc1', 'ServiceResolver', scoped, undefined, { clusters: ['', 'blue'] }),
+    await warn('dc1', 'ServiceResolver', scoped, undefined, siblings),
     /^Clusters that share servers .* pods of "dc1\/blue", whatever/,
   )
+
+  assert.match(await warn('dc1', 'ServiceIntentions', intentions('web', 'deny')), GOVERNS)
+  assert.match(await warn('dc1', 'ServiceIntentions', intentions('*', 'allow')), GOVERNS)
+  for (const [kind, harmless] of [
+    ['ServiceIntentions', intentions('web', 'allow')],
+    ['ServiceResolver', resource({ failover: { '*': { datacenters: ['dc1', 'dc2'] } } })],
+    ['ServiceRouter', resource({ routes: [{ destination: { numRetries: 2 } }] })],
+    ['ServiceSplitter', split(0)],
+  ] as const)
+    assert.equal(await warn('dc1', kind, harmless, undefined, siblings), '', kind)
+
+  const LACKS = /governs the pods of "dc2", where "canary" is missing, unless .* hanse\/scope: cluster$/
+  const router = resource({ routes: [{ destination: { service: 'canary' } }] })
+  assert.match(await warn('dc1', 'ServiceSplitter', split(30)), LACKS)
+  assert.match(await warn('dc1', 'ServiceRouter', router), LACKS)
+  assert.match(await warn('dc1', 'ServiceSplitter', split(30, { serviceSubset: 'v2' })), /subset "v2" needs instances/)
+  const Meta = { 'external-source': 'kubernetes', 'consul.hashicorp.com/source-datacenter': 'dc1' }
+  const federation = ServiceSplitter.of({ Name: 'api', Meta })
+  const published = { byName: new Map([['api', { federation, effective: federation, isHidden: false }]]) }
+  assert.match(await warn('dc1', 'ServiceSplitter', split(30), split(0), published), LACKS)
+  assert.equal(await warn('dc1', 'ServiceSplitter', split(50), split(30), published), '', 'the backend is not new')
+  const virtual = { Kind: 'service-resolver', Name: 'far', Redirect: { Service: 'api', Datacenter: 'dc1' } }
+  await dc1.client.expect('PUT', '/v1/config', { body: virtual })
+  assert.equal(await warn('dc1', 'ServiceSplitter', split(30, { service: 'far' })), '')
+  await dc1.client.expect('DELETE', '/v1/config/service-resolver/far')
+  await dc2.client.expect('PUT', '/v1/catalog/register', register('canary'))
+  await eventually('dc1 knows the canary', async () => assert.equal(await warn('dc1', 'ServiceRouter', router), ''))
 
   assert.equal(await warn('dc2', 'ServiceResolver', resolver), '', 'without a grant, it is not published')
   await dc1.client.expect('PUT', '/v1/federation/grant', { body: { Datacenter: 'dc2', ConfigWritePrefixes: ['api'] } })
@@ -129,14 +174,6 @@ test('a new resource warns of the other clusters that it will govern', { timeout
   assert.equal(await warn('dc1', 'ServiceResolver', resolver), '', "the federation's entry stays")
   const adopting = resource(spec, { 'consul.hashicorp.com/migrate-entry': 'true' })
   assert.match(await warn('dc1', 'ServiceResolver', adopting, resolver), GOVERNS)
-
-  const intentions = resource({ destination: { name: 'api' }, sources: [{ name: 'web', action: 'allow' }] })
-  assert.equal(await warn('dc1', 'ServiceIntentions', intentions), '', 'dc2 does not have the destination')
-  const Service = { Kind: 'connect-proxy', Service: 'proxy', Port: 20_000, Proxy: { DestinationServiceName: 'api' } }
-  await dc2.client.expect('PUT', '/v1/catalog/register', { body: { Node: 'n1', Address: '127.0.0.1', Service } })
-  await eventually('dc1 knows the service', async () =>
-    assert.match(await warn('dc1', 'ServiceIntentions', intentions), GOVERNS),
-  )
 })
 
 test('a forged review neither quotes a stored entry nor confirms a guess of it', {

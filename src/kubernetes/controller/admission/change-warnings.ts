@@ -9,7 +9,7 @@ import { SCOPE_ANNOTATION } from '../../definitions/custom-resources.ts'
 import { ownerNameOf } from '../../definitions/entry-owners.ts'
 import { guardsOf, hasPartIn, missingGrantOf, ownerOfEntry } from '../entries/entry-copies.ts'
 import type { LocalPlace } from '../entries/local-stores.ts'
-import type { AppliedEntries } from './applied-entries.ts'
+import { type AppliedEntries, type Backend, backendsOf } from './applied-entries.ts'
 
 /** Where a resource is changed. */
 export interface ReviewContext extends LocalPlace {
@@ -102,39 +102,87 @@ function listed(names: readonly string[]): string {
     .join(', ')}${more}`
 }
 
-/** Warns of the other clusters that a new resource will govern. */
-function findReachWarnings(
-  { name, before, after, isNew, adopts }: EntryChange,
-  context: ReviewContext,
-): readonly string[] {
-  const { applied, datacenter, needsGrants = true } = context
+/** Whether an entry matters to a cluster that has all of its backends. */
+function affectsCalls(entry: ConfigEntry): boolean {
+  switch (entry.Kind) {
+    case 'service-intentions': {
+      const isBroad = isWildcardName(entry.Name) || Boolean(entry.JWT)
+      const sources = (entry.Sources ?? []).flatMap((source) => source ?? [])
+      return isBroad || sources.some(({ Name, Action }) => Action !== 'allow' || isWildcardName(Name))
+    }
+    case 'service-resolver':
+      return Boolean(entry.Redirect)
+    case 'service-router':
+    case 'service-splitter':
+    case 'jwt-provider':
+      return false
+    default:
+      return true
+  }
+}
+
+/** Returns the datacenters that have a service; undefined if that is unknown. */
+const hostsOf = ({ locations }: AppliedEntries, service: string) =>
+  locations && (locations.get(foldCase(service))?.Datacenters ?? [])
+
+/** Describes the first backend that some of the datacenters may lack. */
+function describeGap(backends: readonly Backend[], datacenters: readonly string[], applied: AppliedEntries) {
+  for (const { service } of backends) {
+    if (applied.redirected?.has(foldCase(service)) || applied.locations?.get(foldCase(service))?.IsExternal) continue
+    const hosts = hostsOf(applied, service)
+    const lacking = datacenters.filter((each) => !hosts?.includes(each))
+    if (lacking.length > 0) return `${listed(lacking)}, where "${service}" ${hosts ? 'is' : 'may be'} missing`
+  }
+  // Datacenters publish their services, but not their instances.
+  const subset = backends.find(({ subset }) => subset !== '')?.subset
+  return subset && `${listed(datacenters)}, where the subset "${subset}" needs instances too`
+}
+
+/**
+ * Warns of the other clusters that a new resource, or a new backend of a published one, will govern. Only a resource that
+ * can stop calls there or admit every caller gets the warning, so that it stands out.
+ */
+function findReachWarnings(change: EntryChange, context: ReviewContext): readonly string[] {
+  const { name, before, after, isPublished } = change
+  const { applied, datacenter } = context
   const known = applied?.byName.get(name)
   if (!after || !applied || !known) return []
-  const { federation, effective, datacenters } = known
-  const subject = `the new ${after.Kind} "${name}"`
   const siblings = applied.clusters.map((cluster) => ownerNameOf({ datacenter, cluster }))
   const others = siblings.filter((each) => each !== ownerNameOf(context))
-  const warnings =
-    !before && !effective && others.length > 0
-      ? [
-          `Clusters that share servers share their entries, so ${subject} also governs the pods of ${listed(others)}, whatever its ${SCOPE_ANNOTATION}`,
-        ]
-      : []
-  const view = {
-    datacenter,
-    primaryDatacenter: applied.members?.Primary ?? '',
-    members: applied.members?.Members ?? [],
-    needsGrants,
-  }
-  if (!isNew || (federation && !adopts) || missingGrantOf(datacenter, after, view) !== undefined) return warnings
-  // Intentions govern only the destination's pods. The other kinds also govern callers, which any cluster may have.
-  const hosts = after.Kind === 'service-intentions' && !isWildcardName(name) ? datacenters : undefined
+  const isFirst = !before && !known.effective
+  const shared = `Clusters that share servers share their entries, so the new ${after.Kind} "${name}" also governs the pods of ${listed(others)}, whatever its ${SCOPE_ANNOTATION}`
+  return [
+    ...(isFirst && others.length > 0 && (!isPublished || affectsCalls(after)) ? [shared] : []),
+    ...findFederationWarnings(change, after, applied, context),
+  ]
+}
+
+function findFederationWarnings(
+  { name, before, isPublished, isNew, adopts }: EntryChange,
+  after: ConfigEntry,
+  applied: AppliedEntries,
+  context: ReviewContext,
+): readonly string[] {
+  const { datacenter, needsGrants = true } = context
+  const federation = applied.byName.get(name)?.federation
+  const { Primary: primaryDatacenter = '', Members: members = [] } = applied.members ?? {}
+  const reachesOthers = isNew ? !federation || adopts : isPublished && federation && hasPartIn(federation, context)
+  const view = { datacenter, primaryDatacenter, members, needsGrants }
+  if (!reachesOthers || missingGrantOf(datacenter, after, view) !== undefined) return []
+  // Calls from a datacenter without the service are routed as if they began in the one that they name.
+  const hosts = after.Kind.startsWith('service-') && !isWildcardName(name) ? hostsOf(applied, name) : undefined
   const reached = applied.datacenters.filter((each) => each !== datacenter && (hosts?.includes(each) ?? true))
-  if (reached.length === 0) return warnings
+  if (reached.length === 0) return []
+  const earlier = isNew || !before ? [] : backendsOf(before)
+  const added = backendsOf(after).filter(
+    ({ service, subset }) => !earlier.some((each) => each.service === service && each.subset === subset),
+  )
+  const where = describeGap(added, reached, applied) ?? (isNew && affectsCalls(after) ? listed(reached) : undefined)
+  if (where === undefined) return []
   const remedy = LOCAL_KINDS.includes(after.Kind)
     ? `, unless a resource there overrides it. To keep it in this cluster, annotate it with ${SCOPE_ANNOTATION}: cluster`
     : ': this kind always applies to the whole federation'
-  return [...warnings, `Once it is published, ${subject} also governs the pods of ${listed(reached)}${remedy}`]
+  return [`Once it is published, this ${after.Kind} "${name}" also governs the pods of ${where}${remedy}`]
 }
 
 /** Warns of the edits of a local entry that other clusters notice. @param old - the entry that applied so far */
