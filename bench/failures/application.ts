@@ -6,20 +6,24 @@
  */
 import { once } from 'node:events'
 import { openSync, writeSync } from 'node:fs'
-import { createServer as createHttpServer } from 'node:http'
+import { createServer as createHttpServer, type IncomingHttpHeaders } from 'node:http'
 import { createServer as createHttp2Server, type ServerHttp2Session, type ServerHttp2Stream } from 'node:http2'
+import { flushCompileCache } from 'node:module'
 import { createServer, Server, type Socket } from 'node:net'
 import { createInterface } from 'node:readline'
+import type { Readable } from 'node:stream'
 import { grpcFrame, KINDS, type Protocol } from './kinds.ts'
 
 /**
  * - `stop-listening`: refuses new connections, and closes each open one after its next response.
- * - `shut-down`: also closes idle connections at once, and sends GOAWAY.
+ * - `shut-down`: also closes idle connections at once, sends GOAWAY, and exits after its last response.
  * - `answer-503`: fails every request, with UNAVAILABLE for gRPC.
  */
 export type Fault = 'stop-listening' | 'shut-down' | 'answer-503'
 
 const WORK_MS = 20
+/** The headers with which proxies report that a request has not reached an application. */
+const MARKS = { 'x-hanse-refused': 'connection', 'x-hanse-unsent': 'connection' }
 const [name = '', file = ''] = process.argv.slice(2)
 const arrivals = openSync(file, 'a')
 const sessions = new Set<ServerHttp2Session>()
@@ -27,38 +31,45 @@ const idleSockets = new Set<Socket>()
 const ignore = () => undefined
 let [isClosing, isFailing] = [false, false]
 
-function receive(id: unknown, respond: () => void): void {
+function receive(id: unknown, respond: () => void, body?: Readable): void {
   writeSync(arrivals, `${id} ${name}\n`)
-  setTimeout(respond, WORK_MS)
+  const work = () => setTimeout(respond, WORK_MS)
+  if (body) body.on('error', ignore).once('end', work).resume()
+  else work()
 }
 
-const serveHttp = () =>
-  createHttpServer({ keepAliveTimeout: 0 }, (request, response) =>
-    receive(request.resume().headers['x-call'], () => {
-      response.writeHead(isFailing ? 503 : 200, isClosing ? { connection: 'close' } : {}).end(name)
-    }),
-  )
+const bodyFor = (headers: IncomingHttpHeaders) => name.padEnd(Number(headers['x-download'] ?? 0))
+const marksFor = (headers: IncomingHttpHeaders) => (headers['x-marks'] ? MARKS : {})
 
-function respondOn(stream: ServerHttp2Stream, isGrpc: boolean): void {
+const serveHttp = () =>
+  createHttpServer({ keepAliveTimeout: 0 }, (request, response) => {
+    const { headers } = request
+    const respond = () =>
+      response
+        .writeHead(isFailing ? 503 : 200, { ...marksFor(headers), ...(isClosing && { connection: 'close' }) })
+        .end(bodyFor(headers))
+    receive(headers['x-call'], respond, request)
+  })
+
+function respondOn(stream: ServerHttp2Stream, headers: IncomingHttpHeaders, isGrpc: boolean): void {
   if (stream.destroyed || stream.closed) return
-  const grpc = { 'content-type': 'application/grpc' }
+  const grpc = { ...marksFor(headers), 'content-type': 'application/grpc' }
   if (!isGrpc) {
-    stream.respond({ ':status': isFailing ? 503 : 200 })
-    stream.end(name)
+    stream.respond({ ...marksFor(headers), ':status': isFailing ? 503 : 200 })
+    stream.end(bodyFor(headers))
   } else if (isFailing) stream.respond({ ...grpc, 'grpc-status': 14 }, { endStream: true })
   else {
     stream.respond(grpc, { waitForTrailers: true })
-    stream.once('wantTrailers', () => stream.sendTrailers({ 'grpc-status': 0 })).end(grpcFrame(name))
+    stream.once('wantTrailers', () => stream.sendTrailers({ 'grpc-status': 0 })).end(grpcFrame(bodyFor(headers)))
   }
   if (isClosing) stream.session?.close()
 }
 
 const serveHttp2 = (isGrpc: boolean) =>
-  createHttp2Server()
+  createHttp2Server({ maxSessionMemory: 100 })
     .on('session', (session) => sessions.add(session.on('close', () => sessions.delete(session))))
     .on('stream', (stream: ServerHttp2Stream, headers) => {
-      stream.on('error', ignore).resume()
-      receive(headers['x-call'], () => respondOn(stream, isGrpc))
+      receive(headers['x-call'], () => respondOn(stream, headers, isGrpc), stream)
     })
 
 const serveTcp = () =>
@@ -83,8 +94,10 @@ const SERVERS: Readonly<Record<Protocol, () => Server>> = {
 const servers = KINDS.map(({ protocol, port }) => SERVERS[protocol]().listen(port, '0.0.0.0'))
 await Promise.all(servers.map((server) => once(server, 'listening')))
 process.stdout.write('listening\n')
+// A killed process does not save the cache, without which every start would strip the types again.
+flushCompileCache()
 
-for await (const fault of createInterface(process.stdin)) {
+function apply(fault: string): void {
   isFailing = fault === 'answer-503'
   isClosing = !isFailing
   // The close() of an HTTP server would also close its idle connections.
@@ -92,7 +105,10 @@ for await (const fault of createInterface(process.stdin)) {
   if (fault === 'shut-down') {
     for (const each of [...servers, ...sessions]) each.close()
     for (const socket of idleSockets) socket.end()
+    process.stdin.unref()
   }
   process.stdout.write('applied\n')
 }
-process.exit()
+createInterface(process.stdin)
+  .on('line', apply)
+  .on('close', () => process.exit())

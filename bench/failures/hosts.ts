@@ -7,7 +7,7 @@ import { SIDECAR_PORTS } from '#base'
 import { eventually } from '../../test/support/eventually.ts'
 import type { Fleet, FleetPod } from '../../test/support/fleet/fleet.ts'
 import type { Program, Programs } from '../../test/support/programs.ts'
-import { connectNamespace, initializePod, insideOf } from '../fleet/real-pods.ts'
+import { connectNamespace, initializePod, insideOf, linkOf } from '../fleet/real-pods.ts'
 import type { Fault } from './application.ts'
 import { KINDS } from './kinds.ts'
 
@@ -46,22 +46,24 @@ export class Host {
   readonly ip: string
   readonly inside: readonly string[]
   readonly #programs: Programs
+  readonly #owner: Program
   #application: Program | undefined
   #isFaulty = false
   #envoy: Program | undefined
   #startEnvoy: (() => Program) | undefined
 
-  private constructor(programs: Programs, ip: string, inside: readonly string[]) {
+  private constructor(programs: Programs, ip: string, owner: Program) {
     this.#programs = programs
+    this.#owner = owner
     this.ip = ip
-    this.inside = inside
+    this.inside = insideOf(owner)
   }
 
   static async start(programs: Programs, ip: string): Promise<Host> {
     const pause = programs.start('pause', ['unshare', '--net', 'sh', '-c', 'echo started; exec cat'])
     await pause.says('started')
     connectNamespace(pause, ip)
-    return new Host(programs, ip, insideOf(pause))
+    return new Host(programs, ip, pause)
   }
 
   /** Starts a registered pod with its sidecar, but without an application. */
@@ -72,8 +74,12 @@ export class Host {
     return host
   }
 
-  async restartEnvoy(): Promise<void> {
+  async killEnvoy(): Promise<void> {
     await this.#envoy?.stop('SIGKILL')
+  }
+
+  async restartEnvoy(): Promise<void> {
+    await this.killEnvoy()
     this.#envoy = this.#startEnvoy?.()
     await untilReady(this.ip)
   }
@@ -101,5 +107,31 @@ export class Host {
     this.#isFaulty = true
     this.#application?.write(`${fault}\n`)
     await this.#application?.says('applied')
+  }
+
+  /** Shuts the application down. It finishes its calls even if the next one has started. */
+  async shutDown(): Promise<void> {
+    await this.apply('shut-down')
+    this.#application = undefined
+  }
+
+  /** Stops a process from running, while the kernel keeps acknowledging its packets. @returns the repair */
+  pause(which: 'application' | 'envoy'): () => void {
+    const { pid } = (which === 'envoy' ? this.#envoy : this.#application)!
+    process.kill(pid, 'SIGSTOP')
+    return () => void process.kill(pid, 'SIGCONT')
+  }
+
+  /** Limits the link to the node in both directions, with a queue of 200 ms. */
+  limitLink(megabits: number): void {
+    const limit = `root tbf rate ${megabits}mbit burst 8k latency 200ms`
+    const inside = this.inside.join(' ')
+    const script = `tc qdisc add dev ${linkOf(this.#owner)} ${limit}; ${inside} tc qdisc add dev eth0 ${limit}`
+    execFileSync('sh', ['-ec', script])
+  }
+
+  /** Kills the programs, which removes the namespace and its address. */
+  async remove(): Promise<void> {
+    await Promise.all([this.crash(), this.killEnvoy(), this.#owner.stop('SIGKILL')])
   }
 }

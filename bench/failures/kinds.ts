@@ -6,7 +6,7 @@
 const APP_PROTOCOLS = { get: 'http', post: 'http', http2: 'http2', grpc: 'grpc', tcp: 'tcp' } as const
 const FIRST_PORT = 8_080
 
-/** A call fails if it takes longer. */
+/** A call during an event fails if it takes longer. */
 export const CALL_TIMEOUT_MS = 5_000
 
 /** `get` and `post` use HTTP/1.1. `http2` is a POST too. */
@@ -32,5 +32,9 @@ export const KINDS: readonly Kind[] = (Object.keys(APP_PROTOCOLS) as Protocol[])
     port: FIRST_PORT + at,
   }))
 
-/** Wraps a short text in a gRPC message frame. */
-export const grpcFrame = (text: string): Buffer => Buffer.from([0, 0, 0, 0, text.length, ...Buffer.from(text)])
+/** Wraps an ASCII text in a gRPC message frame. */
+export function grpcFrame(text: string): Buffer {
+  const frame = Buffer.from(`\0\0\0\0\0${text}`, 'latin1')
+  frame.writeUInt32BE(text.length, 1)
+  return frame
+}

@@ -1,14 +1,14 @@
 /**
  * The load generator of the benchmark `failures`. It starts calls at a fixed rate, whether or not earlier ones have ended.
  *
- * Its argument is a `Load` in JSON. It prints `calling` after its warm-up. After a line on standard input, it waits for
- * its open calls, writes all calls to a file, and exits.
+ * Its argument is a `Load` in JSON. It prints `calling` after its warm-up. Each line of standard input is then an
+ * `ExtraCall` in JSON, or `stop`, after which it waits for its open calls, writes all calls to a file, and exits.
  */
-import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
+import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { type Caller, callerOf } from './callers.ts'
-import { CALL_TIMEOUT_MS, type Kind } from './kinds.ts'
+import { type Caller, type CallOptions, callerOf } from './callers.ts'
+import type { Kind } from './kinds.ts'
 
 /** The calls of one kind to one address. */
 export interface Flow {
@@ -27,12 +27,17 @@ export interface Load {
   readonly rate: number
   /** The clients of a flow take turns. */
   readonly clients: number
+  readonly timeoutMs: number
   readonly file: string
 }
 
-/** A call after the warm-up, with wall-clock times. */
-export interface Call {
+/** A call besides the regular ones of its flow. */
+export interface ExtraCall extends CallOptions {
   readonly flow: string
+}
+
+/** A call after the warm-up, with wall-clock times. */
+export interface Call extends ExtraCall {
   readonly id: string
   readonly startMs: number
   readonly endMs: number
@@ -40,14 +45,18 @@ export interface Call {
 }
 
 const WARM_UP_PAUSE_MS = 200
-const { flows, rate, clients, file }: Load = JSON.parse(process.argv[2] ?? '')
+const { flows, rate, clients, timeoutMs, file }: Load = JSON.parse(process.argv[2] ?? '')
 const calls: Promise<Call>[] = []
 
-async function attempt(caller: Caller, id: string): Promise<{ readonly name?: string; readonly error?: string }> {
+async function attempt(
+  caller: Caller,
+  id: string,
+  options?: CallOptions,
+): Promise<{ readonly name?: string; readonly error?: string }> {
   const timeout = new AbortController()
-  const timer = setTimeout(() => timeout.abort(), CALL_TIMEOUT_MS)
+  const timer = setTimeout(() => timeout.abort(), timeoutMs)
   try {
-    return { name: await caller(id, timeout.signal) }
+    return { name: await caller(id, timeout.signal, options) }
   } catch (error) {
     return { error: timeout.signal.aborted ? 'timeout' : (error as Error).message.trim() }
   } finally {
@@ -70,24 +79,31 @@ async function warmUp({ id, host, kind, instances }: Flow): Promise<readonly Cal
   return callers
 }
 
-async function call(caller: Caller, flow: string, id: string): Promise<Call> {
+async function call(caller: Caller, id: string, options: ExtraCall): Promise<Call> {
   const startMs = Date.now()
-  const { error } = await attempt(caller, id)
-  return { flow, id, startMs, endMs: Date.now(), ...(error !== undefined && { error }) }
+  const { error } = await attempt(caller, id, options)
+  return { ...options, id, startMs, endMs: Date.now(), ...(error !== undefined && { error }) }
 }
 
-const stopped = once(process.stdin, 'data')
-process.stdin.on('end', () => process.exit(1))
+process.stdin.on('end', () => process.exit(1)).resume()
 const callers = await Promise.all(flows.map(warmUp))
 const timers = await Promise.all(
   flows.map(async ({ id }, at) => {
     await sleep((at * 1_000) / rate / flows.length)
     let count = 0
-    return setInterval(() => calls.push(call(callers[at]![count % clients]!, id, `${id}/${count++}`)), 1_000 / rate)
+    return setInterval(
+      () => calls.push(call(callers[at]![count % clients]!, `${id}/${count++}`, { flow: id })),
+      1_000 / rate,
+    )
   }),
 )
 process.stdout.write('calling\n')
-await stopped
+for await (const line of createInterface(process.stdin)) {
+  if (line === 'stop') break
+  const extra: ExtraCall = JSON.parse(line)
+  const [caller] = callers[flows.findIndex(({ id }) => id === extra.flow)]!
+  calls.push(call(caller!, `${extra.flow}/extra-${calls.length}`, extra))
+}
 for (const timer of timers) clearInterval(timer)
 writeFileSync(file, JSON.stringify(await Promise.all(calls)))
 process.exit()

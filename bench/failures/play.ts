@@ -6,8 +6,8 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { EJECTION_THRESHOLD, type FailureEvent } from './events.ts'
 import type { Host } from './hosts.ts'
-import type { Kind } from './kinds.ts'
-import type { Call, Flow, Load } from './load.ts'
+import { CALL_TIMEOUT_MS, type Kind } from './kinds.ts'
+import type { Call, ExtraCall, Flow, Load } from './load.ts'
 import type { Target, World } from './world.ts'
 
 const SLOW_MS = 900
@@ -38,20 +38,28 @@ export interface PlayOptions extends Pick<Load, 'rate' | 'clients'> {
   readonly seconds: number
 }
 
-/** @returns a function that stops the load, and returns its calls */
-async function startLoad(world: World, host: Host, load: Omit<Load, 'file'>): Promise<() => Promise<Call[]>> {
+/** A load generator after its warm-up. */
+export interface RunningLoad {
+  call(extra: ExtraCall): void
+  /** Waits for the open calls, and returns all calls. */
+  stop(): Promise<Call[]>
+}
+
+/** Starts a load generator, and waits for its warm-up. */
+export async function startLoad(world: World, host: Host, load: Omit<Load, 'file'>): Promise<RunningLoad> {
   const file = join(world.dc1.bed.root, `calls-${host.ip}`)
   const program = host.run('load.ts', JSON.stringify({ ...load, file }))
   await program.says('calling\n')
-  return async () => {
+  const stop = async () => {
     program.write('stop\n')
     if ((await program.ended).code !== 0) throw new Error(`the load generator failed:\n${program.output.slice(-2_000)}`)
     return JSON.parse(readFileSync(file, 'utf8'))
   }
+  return { call: (extra) => program.write(`${JSON.stringify(extra)}\n`), stop }
 }
 
 /** Returns the applications that received each call. */
-function readArrivals({ arrivalsFile }: World): (call: Call) => readonly string[] {
+export function readArrivals({ arrivalsFile }: World): (call: Call) => readonly string[] {
   const lines = readFileSync(arrivalsFile, 'utf8').split('\n')
   const byId = Map.groupBy(lines, (line) => line.split(' ')[0])
   return ({ id }) => byId.get(id)?.map((line) => line.slice(id.length + 1)) ?? []
@@ -80,9 +88,9 @@ export async function play(world: World, name: string, event: FailureEvent, opti
   await world.reset(edgeTarget)
   // Every pod without the mesh gets the same share of the pooled connections, so that the baseline is not luck.
   world.balance('inc')
-  const load = { clients: options.clients, rate: options.rate * (event.rateFactor ?? 1) }
+  const load = { clients: options.clients, rate: options.rate * (event.rateFactor ?? 1), timeoutMs: CALL_TIMEOUT_MS }
   const isOutside = ({ path }: { path: Path }) => path === 'gateway' || path === 'plain'
-  const stops = await Promise.all([
+  const loads = await Promise.all([
     startLoad(world, world.caller, { ...load, flows: flows.filter((flow) => !isOutside(flow)) }),
     startLoad(world, world.outsider, { ...load, flows: flows.filter(isOutside) }),
   ])
@@ -92,7 +100,7 @@ export async function play(world: World, name: string, event: FailureEvent, opti
   const repair = await event.inject(world)
   const appliedMs = Date.now()
   await sleep(options.seconds * 1_000)
-  const all = (await Promise.all(stops.map((stop) => stop()))).flat()
+  const all = (await Promise.all(loads.map(({ stop }) => stop()))).flat()
   repair?.()
   const receiversOf = readArrivals(world)
   return flows.map(({ id, path, kind }) => {

@@ -12,12 +12,20 @@ import { ACLToken } from '#codec'
 import { INSTANCE_ROUTING_META } from '#mesh'
 import { type Envoy, startEnvoy } from '../../test/support/envoy.ts'
 import { eventually } from '../../test/support/eventually.ts'
-import { clusterIpOf, Fleet, keyOf, namespaceOf, numbers, serviceName } from '../../test/support/fleet/fleet.ts'
+import {
+  clusterIpOf,
+  Fleet,
+  type FleetPod,
+  keyOf,
+  namespaceOf,
+  numbers,
+  serviceName,
+} from '../../test/support/fleet/fleet.ts'
 import { invite, joined } from '../../test/support/invited.ts'
 import { setUpNetwork } from '../fleet/real-pods.ts'
 import { FEDERATED } from '../support/loopback-mesh.ts'
 import { Host, kubeProxy } from './hosts.ts'
-import { KINDS, type Protocol } from './kinds.ts'
+import { KINDS, type Kind, type Protocol } from './kinds.ts'
 
 /** The number of each Service, its pods in dc1 and dc2, and its resolver. */
 const SERVICES = {
@@ -26,6 +34,7 @@ const SERVICES = {
   failover: { number: 3, pods: [2, 1], resolver: { Failover: { '*': { Datacenters: ['dc2'] } } } },
 } as const
 const CALLER = 0
+const FIRST_FURTHER_SERVICE = 4
 const EDGE = { name: 'edge', ip: '10.9.3.1' }
 const ROUTE_KINDS: Partial<Record<Protocol, string>> = { grpc: 'GRPCRoute', tcp: 'TCPRoute' }
 const PLAIN = { clusterIp: '10.97.0.1', network: '10.28.0', pods: 3 }
@@ -39,6 +48,13 @@ export type Target = keyof typeof SERVICES
 export interface Build {
   readonly program: string
   readonly defaults?: string
+}
+
+/** A listener of the API gateway, and the port of the numbered Service to which it routes. */
+export interface EdgeRoute {
+  readonly port: number
+  readonly service: number
+  readonly kind: Kind
 }
 
 const addAddress = (ip: string) => execFileSync('ip', ['address', 'add', `${ip}/32`, 'dev', 'lo'])
@@ -114,6 +130,8 @@ export class World {
   readonly #build: Build
   readonly #servingHosts: Host[] = []
   #dc2: Fleet | undefined
+  #nextService = FIRST_FURTHER_SERVICE
+  #lastWrite: Promise<void> = Promise.resolve()
   #edge!: Gateway
 
   constructor(build: Build) {
@@ -126,15 +144,9 @@ export class World {
     setUpNetwork()
     const fleets = [this.dc1, await this.#federate()]
     const { dc1 } = this
-    const { program } = this.#build
     await dc1.put('/v1/config', { Kind: 'proxy-defaults', Name: 'global', MeshGateway: { Mode: 'local' } })
-    const ports = KINDS.map(({ name, appProtocol, port }) => ({ name, appProtocol, port, targetPort: port }))
-    for (const { number, resolver } of targets.map((target) => SERVICES[target])) {
-      const Name = serviceName(number)
-      for (const { workloads } of fleets) workloads.putServiceWithPorts(keyOf(number), clusterIpOf(number), ports)
-      if (resolver) await dc1.put('/v1/config', { Kind: 'service-resolver', Name, ...resolver })
-      await dc1.setIntentions(Name, [serviceName(CALLER), EDGE.name])
-    }
+    for (const { number, resolver } of targets.map((target) => SERVICES[target]))
+      await this.#putService(number, KINDS, resolver)
     dc1.putService(CALLER)
     const caller = dc1.addPod(CALLER)
     const planned = targets.flatMap((target) => {
@@ -143,17 +155,47 @@ export class World {
         numbers(pods[at] ?? 0).map(() => ({ target, fleet, pod: fleet.addPod(number) })),
       )
     })
-    for (const fleet of fleets) await fleet.write()
+    await this.write()
     const startPod = async ({ target, fleet, pod }: (typeof planned)[number]) => {
-      const host = await Host.startPod(fleet, pod, program)
+      const host = await this.startPod(fleet, pod)
       this.#servingHosts.push(host)
       if (target !== 'failover' || fleet === dc1) this.pods[target] = [...this.pods[target], host]
     }
     const startCaller = async () => {
-      this.caller = await Host.startPod(dc1, caller, program)
+      this.caller = await this.startPod(dc1, caller)
     }
     await Promise.all([...planned.map(startPod), startCaller(), this.#startPlainHosts()])
     this.#edge = await Gateway.register(dc1, EDGE.name, EDGE.ip, { Kind: 'api-gateway' })
+  }
+
+  async #putService(number: number, kinds: readonly Kind[], resolver: object | undefined): Promise<void> {
+    const { dc1 } = this
+    const Name = serviceName(number)
+    const ports = kinds.map(({ name, appProtocol, port }) => ({ name, appProtocol, port, targetPort: port }))
+    for (const { workloads } of [dc1, this.#dc2!])
+      workloads.putServiceWithPorts(keyOf(number), clusterIpOf(number), ports)
+    if (resolver) await dc1.put('/v1/config', { Kind: 'service-resolver', Name, ...resolver })
+    await dc1.setIntentions(Name, [serviceName(CALLER), EDGE.name])
+  }
+
+  /** Adds a Service like `local` or `remote`, without pods. @returns its number, and the fleet for its pods */
+  async addService(like: 'local' | 'remote', kinds: readonly Kind[]): Promise<{ number: number; fleet: Fleet }> {
+    const number = this.#nextService++
+    await this.#putService(number, kinds, SERVICES[like].resolver)
+    return { number, fleet: like === 'local' ? this.dc1 : this.#dc2! }
+  }
+
+  /** Writes the changed pods and Services of both datacenters. Calls may overlap. */
+  write(): Promise<void> {
+    this.#lastWrite = this.#lastWrite.then(async () => {
+      await Promise.all([this.dc1.write(), this.#dc2?.write()])
+    })
+    return this.#lastWrite
+  }
+
+  /** Starts a written pod with its sidecar, but without an application. */
+  startPod(fleet: Fleet, pod: FleetPod): Promise<Host> {
+    return Host.startPod(fleet, pod, this.#build.program)
   }
 
   async #federate(): Promise<Fleet> {
@@ -192,17 +234,18 @@ export class World {
     kubeProxy(PLAIN.clusterIp, this.pods.plain, choice)
   }
 
-  /** Routes the API gateway to a Service, and undoes the previous event: no proxy may remember its failures. */
-  async reset(edgeTarget: Target): Promise<void> {
-    const { number } = SERVICES[edgeTarget]
+  /** Replaces the API gateway's listeners, and starts it again. */
+  async routeEdge(routes: readonly EdgeRoute[]): Promise<void> {
     const Namespace = namespaceOf(CALLER)
-    const Listeners = KINDS.map(({ name, port, protocol }) => ({
-      ...{ Name: name, Port: port },
-      Protocol: protocol === 'tcp' ? 'TCP' : 'HTTP',
+    const Listeners = routes.map(({ port, kind }) => ({
+      Name: `port-${port}`,
+      Port: port,
+      Protocol: kind.protocol === 'tcp' ? 'TCP' : 'HTTP',
     }))
-    const PutRoutes = KINDS.map(({ name: Name, port: Port, protocol }) => {
+    const PutRoutes = routes.map(({ port, service, kind: { port: Port, protocol } }) => {
+      const Name = `port-${port}`
       const Kind = ROUTE_KINDS[protocol] ?? 'HTTPRoute'
-      const Target = { Service: serviceName(number), Record: keyOf(number), Port }
+      const Target = { Service: serviceName(service), Record: keyOf(service), Port }
       return {
         ...{ ID: `${Kind}/${Namespace}/${Name}`, Kind, Namespace, Name },
         Gateways: [{ Gateway: EDGE.name, Listener: Name }],
@@ -212,12 +255,18 @@ export class World {
     await this.#edge.kill()
     const PutGateways = [{ Service: EDGE.name, Namespace, Name: EDGE.name, Listeners }]
     await this.dc1.put('/v1/internal/gateway-api', { PutGateways, PutRoutes })
+    await this.#edge.restart()
+  }
+
+  /** Routes the API gateway to a Service, and undoes the previous event: no proxy may remember its failures. */
+  async reset(edgeTarget: Target): Promise<void> {
+    const service = SERVICES[edgeTarget].number
     const gateways = Object.values(this.meshGateways).flat()
     await Promise.all([
       ...this.#servingHosts.map((host) => host.serve(this.arrivalsFile)),
       ...gateways.filter(({ envoy }) => !envoy?.program.running).map((gateway) => gateway.restart()),
       this.caller.restartEnvoy(),
-      this.#edge.restart(),
+      this.routeEdge(KINDS.map((kind) => ({ port: kind.port, service, kind }))),
     ])
     for (const gateway of gateways)
       await eventually(`${gateway.ip} has no ejections`, async () => !(await gateway.hasEjections()), { pollMs: 250 })

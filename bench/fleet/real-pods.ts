@@ -3,7 +3,7 @@
  * real init container with its redirection rules, and a real Envoy. The fleet must have a network namespace of its own.
  */
 import { execFileSync } from 'node:child_process'
-import { chmodSync, copyFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { chmodSync, copyFileSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { SIDECAR_PORTS } from '#base'
@@ -33,9 +33,12 @@ export function setUpNetwork(): void {
 /** The command prefix that enters a process's network namespace. */
 export const insideOf = ({ pid }: Program): string[] => ['nsenter', `--net=/proc/${pid}/ns/net`]
 
+/** The name of the fleet's end of the link to a process's network namespace. */
+export const linkOf = ({ pid }: Program): string => `pod${pid}`
+
 /** Gives a process's new network namespace an address, and routes it through the fleet's namespace. */
 export function connectNamespace(owner: Program, ip: string): void {
-  const link = `pod${owner.pid}`
+  const link = linkOf(owner)
   shell(`ip link add ${link} type veth peer name eth0 netns ${owner.pid}
     ip link set ${link} up; ip route add ${ip} dev ${link} src ${HOST}
     ${insideOf(owner).join(' ')} sh -ec 'ip link set lo up; ip link set eth0 up
@@ -91,12 +94,13 @@ export async function initializePod(
   const init = programs.start('init container', [...inside, hanse, 'k8s', 'pod-init', ...flags], { env })
   if ((await init.ended).code !== 0) throw new Error(`the init container failed:\n${init.output}`)
   // Envoy's user may not be able to read the checkout.
-  copyFileSync(ENVOY, join(folder, 'envoy'))
+  const binary = join(root, 'pod-envoy')
+  if (!existsSync(binary)) copyFileSync(ENVOY, binary)
   chmodSync(root, 0o711)
   execFileSync('chown', ['-R', `${PROXY_UID}`, folder])
   const asProxy = ['setpriv', `--reuid=${PROXY_UID}`, `--regid=${PROXY_UID}`, '--clear-groups', '--pdeathsig=KILL']
   const options = ['--concurrency', '1', '--disable-hot-restart', '--log-level', 'warning']
-  const envoy = [join(folder, 'envoy'), '-c', join(folder, 'envoy-bootstrap.json'), ...options]
+  const envoy = [binary, '-c', join(folder, 'envoy-bootstrap.json'), ...options]
   return () => programs.start('Envoy', [...inside, ...asProxy, ...envoy])
 }
 
