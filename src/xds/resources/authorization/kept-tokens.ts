@@ -15,7 +15,7 @@ type Principal = Message<'envoy.config.rbac.v3.Principal'>
 
 const STAT_PREFIX = 'token_removal_'
 /** Filter state, because access logs have the dynamic metadata. */
-const stateKeyOf = (header: string) => `hanse.token.${header}`
+const stateKeyOf = (header: string) => `hanse_token_${header}`
 /** No request has a header with another name, which could also break a format string. */
 const HEADER_NAME = /^:?[\w!#$%&'*+.^`|~-]+$/
 
