@@ -5,6 +5,7 @@
  * - the gateways on the route to a datacenter: see datacenter-gateways.ts
  * - a target's healthy instances: see remote-instances.ts
  */
+import { isDeepStrictEqual } from 'node:util'
 import { ObjectIdentityMemo, type Timer } from '#base'
 import type { CompiledDiscoveryChain, DiscoveryTarget } from '#codec'
 import {
@@ -32,6 +33,7 @@ const GATEWAY_HEAD_START_MS = 1_000
 interface GatewayPath {
   readonly id: string
   readonly routesToInstances: boolean
+  readonly runsConsul: boolean
 }
 
 /** Includes the hub that a tunnel agent falls back to. Other hubs must not be able to renew this route's connections. */
@@ -59,11 +61,13 @@ class GatewayPathWatch implements WatchHandle {
         return {
           id: gatewayPathId(datacentersOnPath(here, to, mode, topology).flatMap(topology.gateways)),
           routesToInstances: isSupported,
+          // A Consul primary drops the list of servers, but keeps the gateways' confirmation.
+          runsConsul: destination !== undefined && !destination.Servers?.length && !isSupported,
         }
       })
     const publish = (change: Partial<GatewayPath>) => {
       const path = { ...this.path, ...change }
-      if (path.id === this.path.id && path.routesToInstances === this.path.routesToInstances) return
+      if (isDeepStrictEqual(path, this.path)) return
       this.path = path
       onChange()
     }
@@ -141,7 +145,8 @@ export class RemoteTargetsWatch implements WatchHandle {
       watched.map(({ target, path, watch }) => {
         const { instances, isRoutable = false, isDown = false } = watch ?? {}
         const key = watch && isRoutable ? [path, instances ?? watch] : [path]
-        return [target, states.get(key, () => ({ pathId: path.id, isRoutable, instances, ...(isDown && { isDown }) }))]
+        const flags = { ...(isDown && { isDown }), ...(path.runsConsul && { runsConsul: true }) }
+        return [target, states.get(key, () => ({ pathId: path.id, isRoutable, instances, ...flags }))]
       }),
     )
   }

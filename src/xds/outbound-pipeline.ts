@@ -26,6 +26,7 @@ import {
   renderUpstreamCluster,
 } from './resources/outbound/clusters.ts'
 import { externalDestinationEndpoints } from './resources/outbound/destinations.ts'
+import { withIgnoredMarks } from './resources/outbound/ignored-marks.ts'
 import { allUpstreams } from './resources/outbound/outbound.ts'
 import {
   hasInstanceEndpoints,
@@ -135,6 +136,7 @@ const UPSTREAM_CLUSTER_STAGES: readonly Stage<UpstreamClusterConfig, RenderConte
     endpoints: clusterEndpoints(config.cluster, config.use),
   }),
   withHopSettings,
+  withIgnoredMarks,
   ({ overriding, cluster }, ...rest) => withCustomUpstreamClusters(overriding, cluster, ...rest),
   ({ Kind, extended, use, cluster }, ...rest) =>
     withOutboundExtensions(

@@ -4,13 +4,14 @@
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
-import { createServer, type IncomingMessage, request, type Server } from 'node:http'
+import { createServer, type IncomingMessage, type RequestListener, request, type Server } from 'node:http'
 import {
   connect as connectHttp2,
   constants,
   createServer as createHttp2Server,
   type ServerHttp2Stream,
 } from 'node:http2'
+import { createServer as createTlsServer } from 'node:https'
 import { type AddressInfo, connect, createServer as createTcpServer, type Server as TcpServer } from 'node:net'
 import { text } from 'node:stream/consumers'
 import { after, before, describe, test } from 'node:test'
@@ -18,11 +19,12 @@ import { findFreePorts } from '#local'
 import { REFUSED_HEADER } from '#mesh'
 import type { Datacenter } from '../support/datacenter.ts'
 import { OLD_ENVOY, startEnvoy } from '../support/envoy.ts'
+import { identityOf } from '../support/envoy-service.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
 
 const Address = '127.0.0.1'
-const SERVICES = ['crashing', 'streams', 'sticky', 'local', 'spare', 'slow'] as const
+const SERVICES = ['crashing', 'streams', 'sticky', 'local', 'spare', 'slow', 'native', 'opaque', 'mixed'] as const
 type Service = (typeof SERVICES)[number]
 /** Longer than the kernel waits for a silent instance, and shorter than the connect timeout. */
 const HANDSHAKE_DELAY_MS = 3_500
@@ -31,6 +33,8 @@ const bed = new TestBed()
 const upstreams = new Map<Service, number>()
 /** The applications that have received each path. */
 const received = new Map<string, string[]>()
+/** The upstreams of a caller with the oldest Envoy, as Consul starts it. */
+const oldUpstreams = new Map<Service, number>()
 let datacenter: Datacenter
 
 const put = (path: string, body: object) => datacenter.client.expect('PUT', `/v1/${path}`, { body })
@@ -66,16 +70,16 @@ async function startInstance(
   service: Service,
   id: string,
   app: TcpServer,
-  { binary, front }: { binary?: string; front?: (port: number) => Promise<number> } = {},
+  { front, ...envoy }: { binary?: string; startedByConsul?: boolean; front?: (port: number) => Promise<number> } = {},
 ): Promise<void> {
   const [bind_port = 0] = await findFreePorts(1)
   const proxy = { LocalServicePort: await listen(app), Config: { bind_port } }
   await register(id, service, (await front?.(bind_port)) ?? bind_port, proxy)
-  await startEnvoy(bed.programs, { folder: bed.root, datacenter, id, ...(binary && { binary }) })
+  await startEnvoy(bed.programs, { folder: bed.root, datacenter, id, ...envoy })
 }
 
-async function call(service: Service, path = '/', method = 'GET', headers = {}): Promise<string> {
-  const sent = request({ host: Address, port: upstreams.get(service), path, method, headers, agent: false })
+async function call(service: Service, path = '/', method = 'GET', headers = {}, ports = upstreams): Promise<string> {
+  const sent = request({ host: Address, port: ports.get(service), path, method, headers, agent: false })
   const [response] = (await once(sent.end(), 'response')) as [IncomingMessage]
   assert.equal(response.headers[REFUSED_HEADER], undefined)
   return `${response.statusCode} ${await text(response)}`
@@ -97,21 +101,32 @@ const reaches = (service: Service, ids: readonly string[]) =>
 
 before(async () => {
   const [http = 0, dns = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0, port = 0, ...free] = await findFreePorts(
-    7 + SERVICES.length,
+    8 + 2 * SERVICES.length,
   )
   datacenter = await bed.make({ name: 'dc1', ports: { http, dns, server, serf_lan, serf_wan, grpc } })
   datacenter.startServer()
   await datacenter.ready()
-  for (const name of SERVICES)
+  for (const name of SERVICES.filter((each) => each !== 'opaque'))
     await write('service-defaults', name, { Protocol: name === 'streams' ? 'http2' : 'http' })
   const HashPolicies = [{ Field: 'header', FieldValue: 'x-user' }]
   await write('service-resolver', 'sticky', { LoadBalancer: { Policy: 'ring_hash', HashPolicies } })
   await write('service-resolver', 'streams', { LoadBalancer: { Policy: 'round_robin' } })
   await write('service-resolver', 'local', { Failover: { '*': { Service: 'spare' } } })
-  for (const name of SERVICES) upstreams.set(name, free.pop()!)
-  const Upstreams = [...upstreams].map(([DestinationName, LocalBindPort]) => ({ DestinationName, LocalBindPort }))
-  await register('web', 'web', port, { Upstreams })
-  await startEnvoy(bed.programs, { folder: bed.root, datacenter, id: 'web' })
+  await write('service-resolver', 'mixed', { Failover: { '*': { Service: 'native' } } })
+  const startCaller = async (id: string, own: number, ports: typeof upstreams, options = {}) => {
+    for (const name of SERVICES) ports.set(name, free.pop()!)
+    const Upstreams = [...ports].map(([DestinationName, LocalBindPort]) => ({
+      DestinationName,
+      LocalBindPort,
+      ...(DestinationName === 'opaque' && { Config: { protocol: 'http' } }),
+    }))
+    await register(id, id, own, { Upstreams })
+    await startEnvoy(bed.programs, { folder: bed.root, datacenter, id, ...options })
+  }
+  await Promise.all([
+    startCaller('web', port, upstreams),
+    startCaller('old', free.pop()!, oldUpstreams, { binary: OLD_ENVOY, startedByConsul: true }),
+  ])
 })
 
 after(() => bed.stop())
@@ -160,6 +175,65 @@ describe('failing applications', { concurrency: true }, () => {
       assert.deepEqual([received.get('/refused')?.toSorted(), received.get('/reset')?.length], [ids, 1])
     }
     session.close()
+  })
+
+  test('nothing that an application or a client writes repeats a POST, with or without an HTTP sidecar', async () => {
+    const headersSeen = new Set<string>()
+    const marking =
+      (id: string): RequestListener =>
+      ({ url = '', headers }, response) => {
+        record(url, id)
+        for (const name of Object.keys(headers)) headersSeen.add(name)
+        const marks = { [REFUSED_HEADER]: 'terminating', 'grpc-status': '14', connection: 'close' }
+        response.writeHead(url === '/' ? 200 : 503, marks).end(id)
+      }
+    const native = createTlsServer(await identityOf(datacenter, 'native'), marking('native'))
+    await put('agent/service/register', {
+      Name: 'native',
+      Address,
+      Port: await listen(native),
+      Connect: { Native: true },
+    })
+    const [first, second] = [createServer(marking('mixed-a')), createServer(marking('mixed-b'))]
+    await Promise.all([
+      startInstance('opaque', 'opaque', createServer(marking('opaque'))),
+      startInstance('mixed', 'mixed-a', first),
+      startInstance('mixed', 'mixed-b', second, { startedByConsul: true }),
+    ])
+    const asking = {
+      [REFUSED_HEADER]: 'terminating',
+      'x-forwarded-for': '10.0.0.1',
+      'x-envoy-internal': 'true',
+      'x-envoy-retry-on': '5xx,retriable-headers,retriable-status-codes',
+      'x-envoy-retry-grpc-on': 'unavailable',
+      'x-envoy-retriable-status-codes': '503',
+      'x-envoy-retriable-header-names': 'grpc-status',
+      'x-envoy-max-retries': '3',
+      'x-envoy-hedge-on-per-try-timeout': 'true',
+      'x-envoy-upstream-rq-per-try-timeout-ms': '1',
+      'x-http-method-override': 'GET',
+    }
+    let count = 0
+    async function postsOnce(service: Service, ids: readonly string[]): Promise<void> {
+      for (const ports of [upstreams, oldUpstreams]) {
+        const results = (path: () => string) => distinct(ids.length, () => call(service, path(), 'POST', asking, ports))
+        const from = (status: number) => ids.map((id) => `${status} ${id}`)
+        await eventually(`${ids} answer`, async () => assert.deepEqual(await results(() => '/'), from(200)))
+        assert.deepEqual(await results(() => `/marked-${++count}`), from(503))
+      }
+      for (let at = 1; at <= count; at++) assert.equal(received.get(`/marked-${at}`)?.length, 1, service)
+    }
+    await postsOnce('native', ['native'])
+    await postsOnce('opaque', ['opaque'])
+    await postsOnce('mixed', ['mixed-a', 'mixed-b'])
+    assert.ok(!headersSeen.has(REFUSED_HEADER))
+    // In one aggregate cluster, the mark of a sidecar still counts, and that of the failover target does not.
+    await put('agent/service/deregister/mixed-b', {})
+    await postsOnce('mixed', ['mixed-a'])
+    await once(first.close(), 'close')
+    for (const ports of [upstreams, oldUpstreams])
+      assert.equal(await call('mixed', '/', 'POST', {}, ports), '200 native')
+    await postsOnce('mixed', ['native'])
   })
 
   test('a broken page moves no session, and an instance that fails everything is ejected', async () => {

@@ -16,7 +16,10 @@ const [DB, DOWN, DOWN_IPV6, LOCAL] = ['10.96.0.1', '10.96.0.2', 'fd96::2', '10.9
 const LARGE_BYTES = 20_000_000
 /** Responds with the caller's address. `/stream` never ends, and writes whenever the file `speak` exists. */
 const application = (host: string) => `${process.execPath} -e "process.setuid('nobody')
+  let posts = 0
   const respond = ({ url, socket }, response) => {
+    const marks = { 'x-hanse-unsent': 'connection', 'x-hanse-refused': '1' }
+    if (url === '/marked') return response.writeHead(503, marks).end(String(++posts))
     if (url === '/large') return response.end(Buffer.alloc(${LARGE_BYTES}))
     if (url !== '/stream') return response.end(socket.remoteAddress.replace('::ffff:', ''))
     response.write('open')
@@ -76,6 +79,11 @@ test('the application sees the IP of each caller, although they share an identit
   for (const port of [TCP, HTTP]) assert.equal(Number(await call(web, `${DB}:${port}/large | wc -c`)), LARGE_BYTES)
 })
 
+test('no header of a response makes the caller repeat a POST', async () => {
+  for (const [at, port] of [HTTP, HTTP2].entries())
+    assert.equal(await call(web, `${DB}:${port}/marked -d body`), `${at + 1}`)
+})
+
 for (const isIPv6First of [false, true]) {
   test(`a closed port fails without a timeout, and then sees its caller, in an ${isIPv6First ? 'IPv6' : 'IPv4'} pod`, async () => {
     const [name, address] = isIPv6First ? ['six', '10.96.0.6'] : ['four', '10.96.0.4']
@@ -83,6 +91,8 @@ for (const isIPv6First of [false, true]) {
     const pod = await network.addPod(name, { ports: PORTS, isIPv6First })
     await becomes(web, `${address}:${HTTP} -o /dev/null -w %{http_code}`, '503')
     assert.equal(await call(web, `${address}:${TCP}`), 'closed')
+    const retries = await web.machine.run(`curl -s '127.0.0.1:19000/stats?filter=team_${name}.*upstream_rq_retry$'`)
+    assert.match(retries, /retry: [1-9]/)
     assert.match(await pod.machine.run('nstat -asz TcpExtTCPSynRetrans'), /Retrans +0 /)
     // From these figures, troubleshoot concludes that the application does not listen.
     const figures = await pod.machine.run(`curl -s '127.0.0.1:19000/stats?filter=local_app.*${TCP}'`)

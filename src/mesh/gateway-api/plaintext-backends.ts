@@ -69,7 +69,7 @@ function plaintextUpstream(
   const Name = `${PLAINTEXT_CLUSTER_PREFIX}${digest(upstream.ID)}~${meshName.split('~').at(-1)}`
   const { TargetID, Datacenter, SNI } = Targets[0]!
   const Endpoints = (listed ?? []).map((each) => ({ ...each, Healthy: true, Weight: 1 }))
-  const target = { Name, TargetID, Datacenter, SNI, ConnectTimeoutMs, Endpoints }
+  const target = { Name, TargetID, Datacenter, SNI, ConnectTimeoutMs, Endpoints, ForwardsMarks: true }
   return {
     upstream: {
       ...upstream,

@@ -16,6 +16,7 @@ import { msgpackToJsonObject } from '../opaque-config.ts'
 import { POD_UID_META_KEY } from '../pod-registration.ts'
 import { parseUpstreamLimits, type UpstreamWithClusters } from './build-upstream.ts'
 import { instancesToEndpoints } from './endpoints.ts'
+import { forwardsMarks } from './forwarded-marks.ts'
 import { readOpaqueNumber, readOpaqueString, toUpstreamListener, type UpstreamContext } from './upstreams.ts'
 
 const CONNECT_TIMEOUT_MS = 5_000
@@ -58,7 +59,8 @@ export function buildPreparedQueryUpstream(
   const hasPods = found?.Nodes?.some(({ Service }) => Service?.Meta?.[POD_UID_META_KEY] !== undefined)
   const SNI =
     found && hasPods ? serviceSni(trustDomain, { service: found.Service, subset: '', datacenter: where }) : Name
-  const target = { Name, TargetID: ID, Datacenter: where, SNI, SpiffeIDs, Gateway: 'none' as const }
+  const ForwardsMarks = forwardsMarks({ Name, SNI: Name, Peer: '' }, { Protocol }, { instances: found?.Nodes ?? [] })
+  const target = { Name, TargetID: ID, Datacenter: where, SNI, SpiffeIDs, Gateway: 'none' as const, ForwardsMarks }
   const node = `resolver:${ID}`
   const Resolver = DiscoveryResolver.of({ ConnectTimeout: ConnectTimeoutMs * NS_PER_MS, Default: true, Target: ID })
   const Config = msgpackToJsonObject(config ?? {})

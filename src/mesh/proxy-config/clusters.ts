@@ -11,6 +11,7 @@ import { routeToTarget } from '../datacenter-route.ts'
 import { serviceSpiffeId } from '../names.ts'
 import { getClusterSetLbPolicy } from './cluster-set.ts'
 import { buildTargetEndpoints, type EndpointSources, withTerminatingFallback } from './endpoints.ts'
+import { forwardsMarks } from './forwarded-marks.ts'
 import { localityPreferenceOf } from './locality.ts'
 import { type CallableImport, resolvePeerTarget } from './peer-targets.ts'
 import { type RemoteTargetState, resolveRemoteTarget, withoutVacantTargets } from './remote-targets.ts'
@@ -103,10 +104,15 @@ function resolveTarget(
   trustDomain: string,
   sources: TargetEndpointSources,
 ): Omit<ResolvedTarget, 'ConnectTimeoutMs'> {
-  if (target.Peer !== '')
-    return resolvePeerTarget(Name, target, sources.imported?.(target), () => sources.gateways(sources.datacenter))
-  const remote = sources.remote?.(target.ID)
-  const Endpoints = buildTargetEndpoints(target, sources)
+  const isPeer = target.Peer !== ''
+  const imported = isPeer ? sources.imported?.(target) : undefined
+  const remote = isPeer ? undefined : sources.remote?.(target.ID)
+  const Gateway = isPeer ? 'remote' : routeToTarget(target, sources.datacenter).mode
+  const instances = Gateway === 'none' ? sources.instances(target) : []
+  const ForwardsMarks = forwardsMarks(target, chain, { instances, remote, imported })
+  if (isPeer)
+    return { ...resolvePeerTarget(Name, target, imported, () => sources.gateways(sources.datacenter)), ForwardsMarks }
+  const Endpoints = buildTargetEndpoints(target, { ...sources, instances: () => instances })
   const Prefers = localityPreferenceOf(target, sources.datacenter)
   return {
     Name,
@@ -116,9 +122,10 @@ function resolveTarget(
     // Expect the service's SPIFFE ID even for an external service, because its terminating gateway presents a
     // certificate for that service.
     SpiffeIDs: [serviceSpiffeId(trustDomain, target.Datacenter, target.Service)],
-    Gateway: routeToTarget(target, sources.datacenter).mode,
+    Gateway,
     Endpoints,
     Pending: sources.isPending?.(target) ?? false,
+    ForwardsMarks,
     ...(Prefers && { Prefers }),
     ...(remote && { Remote: resolveRemoteTarget(target, chain, sources.datacenter, Endpoints, remote) }),
   }

@@ -20,6 +20,8 @@ export interface RemoteTargetState {
   readonly instances: readonly Omit<RemoteInstance, 'SNI'>[] | undefined
   /** See `RemoteTarget.IsDown`. */
   readonly isDown?: boolean
+  /** Whether nothing in the federation state of the target's datacenter shows that Hanse has published it. */
+  readonly runsConsul?: boolean
 }
 
 /** Whether a chain calls a Service of another datacenter with session affinity. A mesh gateway cannot see the client. */

@@ -81,6 +81,8 @@ function stringEnum<W extends string>(first: W, ...others: W[]): Kind<W> {
 
 /** Numbers are encoded as floats, because weights and millisecond values can be fractional. */
 const number = float
+/** A field that earlier releases neither send nor expect. */
+const added = <T>(kind: Kind<T>): Kind<T> => jsonOmitEmpty(wireOmitEmpty(kind))
 
 const Endpoint: Struct<ruleset.ResolvedEndpoint> = struct('RulesetEndpoint', {
   Address: string,
@@ -98,6 +100,7 @@ const Target: Struct<ruleset.ResolvedTarget> = struct('RulesetTarget', {
   ConnectTimeoutMs: number,
   Endpoints: items(Endpoint),
   Pending: bool,
+  ForwardsMarks: added(bool),
 })
 const Cluster: Struct<ruleset.ResolvedCluster> = struct('RulesetCluster', {
   Name: string,
@@ -157,8 +160,6 @@ const LocalApp: Struct<ruleset.LocalApp> = struct('LocalApp', {
   RequestTimeoutMs: number,
   IdleTimeoutMs: number,
 })
-/** A field that earlier releases neither send nor expect. */
-const added = <T>(kind: Kind<T>): Kind<T> => jsonOmitEmpty(wireOmitEmpty(kind))
 const rate = { PerSecond: number, Burst: number }
 const TokenRate = added(pointer(struct('TokenRate', rate)))
 const RateLimit: Struct<ruleset.RateLimit> = struct('RateLimit', {

@@ -489,6 +489,8 @@ export interface ResolvedTarget {
   readonly Pending: boolean
   /** Set for a route's backend that has no sidecars. Envoy only. */
   readonly IsPlaintext?: boolean
+  /** Whether the application's own refusal mark can reach the caller, which then ignores every mark of the target. */
+  readonly ForwardsMarks?: boolean
   /** Set if callers prefer the endpoints in their own zone, or on their own node. */
   readonly Prefers?: LocalityPreference
   /** `Endpoints` grouped by their distance from the proxy, nearest first. A group may be empty. */

@@ -29,6 +29,9 @@ import { compileServiceImportChain, exportedPortName } from './cluster-set.ts'
 import { withNodeLocalTargets } from './locality.ts'
 import type { ServicePortSettings, UpstreamQuery } from './upstreams.ts'
 
+/** A chain as a proxy uses it. `IsOverTcp` means that only the caller's route or config makes a TCP port an HTTP one. */
+export type UpstreamChain = CompiledDiscoveryChain & { readonly IsOverTcp?: true }
+
 type Query = Pick<
   UpstreamQuery,
   'chain' | 'port' | 'host' | 'servicePort' | 'clusterSet' | 'routeProtocol' | 'excludedFailover'
@@ -81,7 +84,10 @@ export function compileUpstreamChain(source: ConfigEntrySource, query: Query): C
   }
   if (servicePort) return servicePortChain(source, query, servicePort)
   if (query.routeProtocol) return servicePortChain(source, query, { protocol: '', isMain: true, hasAffinity: false })
-  if (port === '') return compileServiceChain(source, chain)
+  if (port === '') {
+    const compiled = compileServiceChain(source, chain)
+    return chain.overrideProtocol ? notingTcpPort(compiled, serviceProtocol(source, chain.service)) : compiled
+  }
   const compiled = withSelectionSnis(compileAs('tcp', defaultsOf(source), query), query)
   const Targets = mapValues(compiled.Targets, (target) => ({ ...target, Name: target.SNI }))
   // Drop the hash prefix. The cluster of a named port is named after its SNI alone, and dashboards depend on that name.
@@ -149,6 +155,8 @@ function servicePortChain(
   if (isL7Protocol(settings.protocol) && isL7Protocol(compiled.Protocol)) compiled = withoutDefaultTimeouts(compiled)
   if (settings.hasAffinity) compiled = withAffinity(compiled)
   if (settings.isNodeLocal) compiled = withNodeLocalTargets(compiled)
+  const ofDestination = portProtocol(source, { ...query, chain: { ...chain, overrideProtocol: '' } }, settings)
+  compiled = notingTcpPort(compiled, ofDestination || ofEntries)
   // The cluster name prefix lists each setting in which this cluster differs from the service's plain cluster.
   const hasOtherCodec = protocol !== '' && upstreamCodec(protocol) !== upstreamCodec(ofEntries)
   return withClusterPrefix(compiled, [
@@ -160,6 +168,10 @@ function servicePortChain(
     settings.isNodeLocal ? `Local_${originHash(query)}` : '',
   ])
 }
+
+/** @param protocol - the port's protocol without the caller's route or config */
+const notingTcpPort = (chain: CompiledDiscoveryChain, protocol: string): UpstreamChain =>
+  isL7Protocol(chain.Protocol) && !isL7Protocol(protocol) ? { ...chain, IsOverTcp: true } : chain
 
 /**
  * Whether the chain routes a named main port to the default port of another service or datacenter. The cluster then

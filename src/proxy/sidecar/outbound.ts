@@ -281,7 +281,7 @@ export class OutboundListeners {
   /** Treats a refused request as a failed connect. Returns whether a new connection may reach another instance. */
   #avoid(socket: object): boolean {
     const to = this.#endpointOf.get(socket)
-    if (!to) return false
+    if (!to || to.target.ForwardsMarks) return false
     this.#unreachable.failed(to)
     const targets = this.#current?.proxyConfig.Clusters.find(({ Name }) => Name === to.cluster)?.Targets ?? []
     // A gateway chooses an instance for each connection.

@@ -7,7 +7,7 @@ import { Agent, createServer, type IncomingHttpHeaders, type RequestListener, re
 import { connect as connectHttp2, createServer as createHttp2Server } from 'node:http2'
 import { type TestContext, test } from 'node:test'
 import { CompiledDiscoveryChain } from '#codec'
-import { REFUSED_HEADER } from '#mesh'
+import { REFUSED_HEADER, type ResolvedTarget } from '#mesh'
 import { freePort, LOOPBACK, listening, sidecar, sidecarConfigOf, spiffe } from './testing/sidecar-fixture.ts'
 
 const ConnectTimeoutMs = 30_000
@@ -22,7 +22,9 @@ async function instance(protocol: string, app: number, RequestTimeoutMs = 30_000
 }
 
 /** Starts a caller that prefers the instances in their order. With `tcp`, it shows their responses unchanged. */
-async function caller(Protocol: string, ...instances: number[]): Promise<number> {
+const caller = (Protocol: string, ...instances: number[]) => callerOf({}, Protocol, instances)
+
+async function callerOf(target: Partial<ResolvedTarget>, Protocol: string, instances: number[]): Promise<number> {
   const port = await freePort()
   const own = sidecarConfigOf({ service: 'web', port: 0, upstream: { port, to: 1, identity: spiffe('api') } })
   const Endpoints = instances.map((Port, at) => ({ Address: LOOPBACK, Port, Healthy: true, Weight: 1e12 ** -at }))
@@ -32,7 +34,7 @@ async function caller(Protocol: string, ...instances: number[]): Promise<number>
     Upstreams: own.Upstreams.map((each) => ({ ...each, Protocol, Chain, ClusterOfNode: { api: 'api' } })),
     Clusters: own.Clusters.map((each) => ({
       ...each,
-      Targets: [{ ...each.Targets[0]!, ConnectTimeoutMs, Endpoints }],
+      Targets: [{ ...each.Targets[0]!, ConnectTimeoutMs, Endpoints, ...target }],
     })),
   })
   return port
@@ -109,6 +111,13 @@ test('a refused HTTP/1.1 request without a body reaches another instance, once',
   const down = [await instance('http', await freePort(), 0), await instance('http', await freePort())]
   const post = client(context, 'http', await caller('http', ...down, await instance('http', port)))
   assert.deepEqual([await post(), seen], ['200', ['/']])
+})
+
+test("an application's own mark behind a TCP sidecar repeats no request", async (context) => {
+  const { seen, port } = await application('http')
+  const instances = [await instance('tcp', port), await instance('tcp', port)]
+  const post = client(context, 'http', await callerOf({ ForwardsMarks: true }, 'http', instances))
+  assert.deepEqual([await post('', '/marked'), seen], ['503', ['/marked']])
 })
 
 test('a refused request reaches an instance that has returned, although that is still avoided', async (context) => {

@@ -74,6 +74,16 @@ export function withClientHttpVersion(cluster: Cluster): Cluster {
   return { ...cluster, typed_extension_protocol_options: { [HTTP_OPTIONS]: options } }
 }
 
+/** Adds protocol options to a cluster. One without any keeps Envoy's default, HTTP/1.1. */
+export function withHttpOptions(cluster: Cluster, more: Message<typeof HTTP_OPTIONS>): Cluster {
+  const own = cluster.typed_extension_protocol_options?.[HTTP_OPTIONS] as Message<typeof HTTP_OPTIONS> | undefined
+  const options = packAny(HTTP_OPTIONS, {
+    ...(own ?? { explicit_http_config: { http_protocol_options: {} } }),
+    ...more,
+  })
+  return { ...cluster, typed_extension_protocol_options: { [HTTP_OPTIONS]: options } }
+}
+
 /** Builds the load assignment of a cluster whose endpoints have no health information. */
 export const inlineEndpoints = (cluster_name: string, endpoints: readonly Endpoint[]): LoadAssignment => ({
   cluster_name,

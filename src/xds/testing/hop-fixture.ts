@@ -12,6 +12,7 @@ const FIELDS = new Set([
   'upstream_connection_options',
   'connection_keepalive',
   'enable_trailers',
+  'http_filters',
   'initial_stream_window_size',
   'max_concurrent_streams',
   'max_session_keys',
@@ -38,5 +39,6 @@ export const withoutRefusalRetries = <T extends object>(resource: T): T =>
   JSON.parse(JSON.stringify(resource), (key, value) => {
     if (key === 'retriable_headers' || (key.endsWith('_headers_to_remove') && value.includes(REFUSED_HEADER)))
       return undefined
+    if (key === 'metadata' && value.filter_metadata?.hanse_marks) return undefined
     return key === 'retry_on' ? value.split(`,${REFUSAL_CONDITIONS}`)[0] : value
   })

@@ -14,6 +14,7 @@ import { buildCluster, upstreamTlsSocket } from '../cluster.ts'
 import { tcpProxyFilter, weightedTcpDestination } from '../http-manager.ts'
 import type { Cluster, ProxyResources, TransportSocket } from '../kinds.ts'
 import { serviceImportTcpRetries } from '../outbound/cluster-set.ts'
+import { IGNORING_MARKS } from '../outbound/ignored-marks.ts'
 import { buildEnvoyAddress } from '../values.ts'
 import { exactSans, SYSTEM_ROOTS, sdsSecret } from './tls.ts'
 
@@ -44,6 +45,7 @@ export function backendTlsResources(
       circuit_breakers: {},
       transport_socket: applicationTls(TLS, ClientCertificate),
       protocol: IsGrpc ? 'grpc' : 'http',
+      http: IGNORING_MARKS,
     })
     called.add(upstream)
     clusters.set(name, cluster)
