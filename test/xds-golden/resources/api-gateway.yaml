@@ -117,7 +117,7 @@ Listener mesh_gateways:
   internal_listener: {}
   stat_prefix: mesh_gateways
 RouteConfiguration 443:
-  xds: {version: b580ab336c9b, bytes: 38c105722af1}
+  xds: {version: d0cf9977dc9f, bytes: e0ed5746ebfe}
   virtual_hosts:
   - name: shop.test
     domains: [shop.test]
@@ -159,6 +159,7 @@ RouteConfiguration 443:
   - x_envoy-external_address
   - x_envoy_external-address
   - x_envoy_external_address
+  - x-hanse-refused
   ignore_port_in_host_matching: true
 Secret certificate:shop:
   xds: {version: 5856453baf32, bytes: 960648da9165}

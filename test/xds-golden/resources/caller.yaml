@@ -922,7 +922,7 @@ Listener public_listener:10.1.0.1:20000:
       on_match.action: {name: plaintext:refused, typed_config: {value: plaintext:refused, "@type": StringValue}}
     on_no_match.action: {name: closed, typed_config: {value: closed, "@type": StringValue}}
 RouteConfiguration shop_api?protocol=http:
-  xds: {version: 391d83af4842, bytes: faceb06dc094}
+  xds: {version: 28181de23e55, bytes: b4186af1ec93}
   virtual_hosts:
   - name: shop_api.default.default.dc1
     domains: ["*"]
@@ -940,7 +940,7 @@ RouteConfiguration shop_api?protocol=http:
         idle_timeout: 0s
   response_headers_to_remove: [x-hanse-refused]
   validate_clusters: true
-  request_headers_to_remove: [x-envoy-external-address]
+  request_headers_to_remove: [x-envoy-external-address, x-hanse-refused]
 Secret leaf:(self):
   xds: {version: 51982c269a11, bytes: ab3a7672154c}
   tls_certificate: {certificate_chain.inline_string: of shop_web, private_key.inline_string: the key of the service}

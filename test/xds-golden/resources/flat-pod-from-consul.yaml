@@ -218,7 +218,7 @@ Listener public_listener:10.1.0.3:20000:
   - {same: closed}
   listener_filters: [{name: envoy.filters.listener.tls_inspector, typed_config.@type: TlsInspector}]
 RouteConfiguration api:
-  xds: {version: d38b5dda3581, bytes: 69a64f4c2132}
+  xds: {version: 6a11b0ebb887, bytes: bd7187e00925}
   same: response_headers_to_remove validate_clusters request_headers_to_remove
   virtual_hosts:
   - name: api.default.default.dc1

@@ -542,7 +542,7 @@ Listener public_listener:10.1.0.2:20000:
     on_no_match.action: {name: local_app_api_8080_http, typed_config: {value: local_app_api_8080_http, "@type": StringValue}}
 Listener public_listener:10.1.0.3:20000: absent
 RouteConfiguration public_listener:10.1.0.2:20000#local_app_api_8080_http:
-  xds: {version: 6f1168538ae8, bytes: fa28fdd144c6}
+  xds: {version: 864cbdaf3a0a, bytes: 312e5c1c39d4}
   virtual_hosts:
   - name: public_listener
     domains: ["*"]
@@ -558,10 +558,10 @@ RouteConfiguration public_listener:10.1.0.2:20000#local_app_api_8080_http:
           retry_on: reset
           num_retries: 1
           retriable_request_headers: [{name: :method, string_match.safe_regex.regex: GET|HEAD|OPTIONS|TRACE}]
-      response_headers_to_add: [{header: {key: x-hanse-refused, value: "%RESP(x-hanse-unsent)%"}}]
+      response_headers_to_add: [{header: {key: x-hanse-refused, value: "%RESP(x-hanse-unsent-128dd91ecaa4e7df90f8f9ad)%"}}]
       response_headers_to_remove: [x-hanse-refused]
     response_headers_to_add: [{header: {key: x-hanse-refused, value: "%UPSTREAM_REQUEST_ATTEMPT_COUNT%"}, append_action: OVERWRITE_IF_EXISTS}]
-    response_headers_to_remove: [x-hanse-unsent]
+    response_headers_to_remove: [x-hanse-unsent-128dd91ecaa4e7df90f8f9ad]
     typed_per_filter_config:
       hanse.request_readings:
         source_code.inline_string: |

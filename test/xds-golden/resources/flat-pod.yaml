@@ -1119,7 +1119,7 @@ Listener public_listener:10.1.0.3:20000:
       on_match.action: {name: closed, typed_config: {value: closed, "@type": StringValue}}
     on_no_match.action: {name: local_app_db_5432_tcp, typed_config: {value: local_app_db_5432_tcp, "@type": StringValue}}
 RouteConfiguration api:
-  xds: {version: 99fa84b57316, bytes: 94eb19e72514}
+  xds: {version: 60ed56fb4351, bytes: e5e6d8b213af}
   virtual_hosts:
   - name: api.default.default.dc1
     domains: ["*"]
@@ -1136,7 +1136,7 @@ RouteConfiguration api:
           retriable_headers: [{name: x-hanse-refused, range_match: {start: "2", end: "9007199254740991"}, invert_match: true}]
   response_headers_to_remove: [x-hanse-refused]
   validate_clusters: true
-  request_headers_to_remove: [x-envoy-external-address]
+  request_headers_to_remove: [x-envoy-external-address, x-hanse-refused]
 RouteConfiguration open_connections:
   xds: {version: aecf085cea34, bytes: 837b3b207561}
   virtual_hosts:

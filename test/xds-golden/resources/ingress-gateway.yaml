@@ -105,7 +105,7 @@ Listener mesh_gateways:
   internal_listener: {}
   stat_prefix: mesh_gateways
 RouteConfiguration 8080:
-  xds: {version: b29630322313, bytes: 61ebe59ff356}
+  xds: {version: e6f5c8f08be6, bytes: 1d71ec327128}
   virtual_hosts:
   - name: shop_api
     domains: [shop.test, shop.test:8080]
@@ -149,6 +149,7 @@ RouteConfiguration 8080:
   - x_envoy-external_address
   - x_envoy_external-address
   - x_envoy_external_address
+  - x-hanse-refused
   ignore_port_in_host_matching: true
 Secret leaf:ingress-gateway:
   xds: {version: 0bf3cbe995a7, bytes: 3ac5cbcd37dc}

@@ -93,7 +93,7 @@ RouteConfiguration open_connections:
     domains: ["*"]
     routes: [{match.prefix: /, direct_response.status: 200}]
 RouteConfiguration rates:
-  xds: {version: fd2f579a3066, bytes: bec10d80a272}
+  xds: {version: f144079615fa, bytes: eed41ae7b1a1}
   same: response_headers_to_remove validate_clusters request_headers_to_remove
   virtual_hosts:
   - name: rates.default.default.dc1

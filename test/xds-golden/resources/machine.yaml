@@ -350,7 +350,7 @@ RouteConfiguration open_connections:
       typed_per_filter_config.envoy.filters.http.fault: {delay: {fixed_delay: 4s, percentage.numerator: 100}, "@type": HTTPFault}
     - {match.prefix: /, metadata.filter_metadata.envoy.filters.http.lua.hold: true, direct_response.status: 200}
 RouteConfiguration rates:
-  xds: {version: 27b13b969e94, bytes: 2bfa06efcadf}
+  xds: {version: 9ebc069502bc, bytes: 4a7741a00aab}
   virtual_hosts:
   - name: rates.default.default.dc1
     domains: ["*"]
@@ -367,7 +367,7 @@ RouteConfiguration rates:
           retriable_headers: [{name: x-hanse-refused, range_match: {start: "2", end: "9007199254740991"}, invert_match: true}]
   response_headers_to_remove: [x-hanse-refused]
   validate_clusters: true
-  request_headers_to_remove: [x-envoy-external-address]
+  request_headers_to_remove: [x-envoy-external-address, x-hanse-refused]
 Secret handshake:ledger:
   xds: {version: 25b8fe2b1e16, bytes: 789630ba850d}
   validation_context:

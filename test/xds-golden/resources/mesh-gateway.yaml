@@ -22,10 +22,10 @@ Cluster api-0.pod.shop_api.default.dc1.internal.ID.consul:
   common_lb_config: {healthy_panic_threshold: {}, update_merge_window: 0s}
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster dc2.internal.ID.consul:
-  xds: {version: ea7e54252cdb, bytes: 8919923073f6}
+  xds: {version: bf0c1e2aeb08, bytes: 2a53ca267eb5}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
-  connect_timeout: 1s
+  connect_timeout: 2.500s
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
   outlier_detection: {consecutive_5xx: 2, interval: 1s, base_ejection_time: 1s, max_ejection_percent: 100, max_ejection_time: 30s}
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
@@ -104,10 +104,10 @@ Cluster server.dc1.consul:
   common_lb_config: {healthy_panic_threshold: {}, update_merge_window: 0s}
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster server.dc2.consul:
-  xds: {version: 88e798d341d6, bytes: fe4d15c8e19c}
+  xds: {version: 9f29852d0bb8, bytes: 088b697e6c12}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
-  connect_timeout: 1s
+  connect_timeout: 2.500s
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
   outlier_detection: {consecutive_5xx: 2, interval: 1s, base_ejection_time: 1s, max_ejection_percent: 100, max_ejection_time: 30s}
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]

@@ -59,7 +59,7 @@ Listener lanes:http:local_app_shop_api_8080_http:
       on_match.action: {name: closed, typed_config: {value: closed, "@type": StringValue}}
     on_no_match.action: {name: closed, typed_config: {value: closed, "@type": StringValue}}
 RouteConfiguration public_listener:10.1.0.2:20000#local_app_shop_api_8080_http:
-  xds: {version: acbd60a967f0, bytes: 90f16754718b}
+  xds: {version: d691f1b18528, bytes: 25cc6ca930c7}
   same: request_headers_to_remove
   virtual_hosts:
   - name: public_listener
@@ -77,10 +77,10 @@ RouteConfiguration public_listener:10.1.0.2:20000#local_app_shop_api_8080_http:
           num_retries: 1
           retriable_request_headers: [{name: :method, string_match.safe_regex.regex: GET|HEAD|OPTIONS|TRACE}]
         idle_timeout: 0s
-      response_headers_to_add: [{header: {key: x-hanse-refused, value: "%RESP(x-hanse-unsent)%"}}]
+      response_headers_to_add: [{header: {key: x-hanse-refused, value: "%RESP(x-hanse-unsent-128dd91ecaa4e7df90f8f9ad)%"}}]
       response_headers_to_remove: [x-hanse-refused]
     response_headers_to_add: [{header: {key: x-hanse-refused, value: "%UPSTREAM_REQUEST_ATTEMPT_COUNT%"}, append_action: OVERWRITE_IF_EXISTS}]
-    response_headers_to_remove: [x-hanse-unsent]
+    response_headers_to_remove: [x-hanse-unsent-128dd91ecaa4e7df90f8f9ad]
     typed_per_filter_config:
       hanse.request_readings:
         source_code.inline_string: |

@@ -863,7 +863,7 @@ Listener public_listener:10.1.0.2:20000:
       on_match.action: {name: local_app_shop_api_8080_http, typed_config: {value: local_app_shop_api_8080_http#v2, "@type": StringValue}}
     on_no_match.action: {name: local_app_shop_api_8080_http, typed_config: {value: local_app_shop_api_8080_http#v2, "@type": StringValue}}
 RouteConfiguration public_listener:10.1.0.2:20000#local_app_shop_api_8080_http:
-  xds: {version: 48451a3c1ab4, bytes: f4d649f63622}
+  xds: {version: cf31e6f82d65, bytes: 3ea1426fd718}
   same: virtual_hosts request_headers_to_remove
   typed_per_filter_config.hanse_reconnect_9072edb54ca8:
     source_code.inline_string: function envoy_on_request(h) h:streamInfo():drainConnectionUponCompletion() end

@@ -1136,7 +1136,7 @@ Listener public_listener:10.1.0.2:20000:
       on_match.action: {name: local_app_shop_api_8080_http, typed_config: {value: local_app_shop_api_8080_http, "@type": StringValue}}
     on_no_match.action: {name: local_app_shop_api_8080_http, typed_config: {value: local_app_shop_api_8080_http, "@type": StringValue}}
 Listener unsent_requests:
-  xds: {version: d13c55cec02b~plain.f0300ef4dbc288999b81fae7.f8f9fa6175eb, bytes: d0d5e4be303d}
+  xds: {version: 1ced85453356~plain.cd5c5e728bad345c0fcefca7.bf77bbed3653, bytes: ed9db1d3a70b}
   filter_chains:
   - filters:
     - name: envoy.filters.network.http_connection_manager
@@ -1150,7 +1150,7 @@ Listener unsent_requests:
             routes:
             - match.prefix: /
               direct_response: {status: 503, body.inline_string: the application refused the connection}
-              response_headers_to_add: [{header: {key: x-hanse-unsent, value: connection}}]
+              response_headers_to_add: [{header: {key: x-hanse-unsent-128dd91ecaa4e7df90f8f9ad, value: connection}}]
         http_filters: [{name: envoy.filters.http.router, typed_config: {suppress_envoy_headers: true, "@type": Router}}]
         http_protocol_options:
           accept_http_10: true
@@ -1197,7 +1197,7 @@ RouteConfiguration open_connections:
       typed_per_filter_config.envoy.filters.http.fault: {delay: {fixed_delay: 4s, percentage.numerator: 100}, "@type": HTTPFault}
     - {match.prefix: /, metadata.filter_metadata.envoy.filters.http.lua.hold: true, direct_response.status: 200}
 RouteConfiguration public_listener:10.1.0.2:20000#local_app_shop_api_8080_http:
-  xds: {version: 07e8c66a197a, bytes: ff665dc40a1d}
+  xds: {version: c303faefc3c2, bytes: fb2248ace8bc}
   virtual_hosts:
   - name: public_listener
     domains: ["*"]
@@ -1214,10 +1214,10 @@ RouteConfiguration public_listener:10.1.0.2:20000#local_app_shop_api_8080_http:
           num_retries: 1
           retriable_request_headers: [{name: :method, string_match.safe_regex.regex: GET|HEAD|OPTIONS|TRACE}]
         idle_timeout: 0s
-      response_headers_to_add: [{header: {key: x-hanse-refused, value: "%RESP(x-hanse-unsent)%"}}]
+      response_headers_to_add: [{header: {key: x-hanse-refused, value: "%RESP(x-hanse-unsent-128dd91ecaa4e7df90f8f9ad)%"}}]
       response_headers_to_remove: [x-hanse-refused]
     response_headers_to_add: [{header: {key: x-hanse-refused, value: "%UPSTREAM_REQUEST_ATTEMPT_COUNT%"}, append_action: OVERWRITE_IF_EXISTS}]
-    response_headers_to_remove: [x-hanse-unsent]
+    response_headers_to_remove: [x-hanse-unsent-128dd91ecaa4e7df90f8f9ad]
     typed_per_filter_config.envoy.filters.http.rbac:
       rbac.rules.policies.consul-intentions-layer4:
         permissions: [{any: true}]
