@@ -32,8 +32,11 @@ const LANES_OF_JOBS = / lane:\d+:(?:dc1\/shop_jobs|\*\/\*):/
 
 /** What an upgrade from a server of 0.6.0 without the newest defaults drains. */
 const DRAINS_ONCE = /^replaces Listener outbound_listener:|^drains chain (?:\(other\) of Listener http:|\*\.server\.)/
+/** Its marker has another name than in 0.6.0. Each of its connections carries one refusal, and lasts at most a second. */
+const DRAINS_UNSENT = 'drains chain (other) of Listener unsent_requests'
 const isDrainedOnce = (fixture: string, effect: string) =>
-  fixture.startsWith('0.6.0-unset/') && DRAINS_ONCE.test(effect)
+  (fixture.startsWith('0.6.0') && effect === DRAINS_UNSENT) ||
+  (fixture.startsWith('0.6.0-unset/') && DRAINS_ONCE.test(effect))
 
 const RECONNECTS: readonly Reconnect[] = [
   ...[...fixtures].map(([fixture, { scenario }]) => ({
