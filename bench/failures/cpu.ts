@@ -101,8 +101,12 @@ export async function compareCpu(build: Build, baseline: Build): Promise<BenchRe
       changeMs(pair, other, BURST.changes),
     )
     for (const { curl, ready } of pairs) {
-      const unready = (await curl('localhost:19000/clusters')).match(/failed_eds_health/g)?.length
-      assert.equal(unready, LARGE_PODS - ready.length, 'Envoy has received every change')
+      const hosts = new RegExp(`${serviceName(LARGE)}\\.default\\..*health_flags::healthy`, 'g')
+      assert.equal(
+        (await curl('localhost:19000/clusters')).match(hosts)?.length,
+        ready.length,
+        'Envoy has received every change',
+      )
     }
     return results
   } finally {

@@ -135,7 +135,7 @@ const RETRIES = `## When the next hop fails
 | A sidecar or gateway dies during the request | Status 503. Ingress and API gateways retry a safe request, unless the route has its own policy or leads to a ServiceImport | Closes |
 | An instance or gateway drops all packets | The caller retries after 3 s, or ${time(REPLACEABLE.http2.connectTimeoutMs)} for HTTP/2. Requests on its open connections wait until those [close](#dead-peers) | The caller retries after 3 s |
 
-- A call has four attempts. With zones or failover targets, a request has eight, and moves on to the next of them after every second attempt.
+- A request has twelve attempts, and a TCP connection four. A request moves on to the next zone or failover target after every second attempt.
   A route with its own retry conditions uses its own number, and moves on only after ejections.
 - The only healthy instance of a service without failover gets the whole connect timeout of 5 s. Any other timeout that you configure applies to every instance.
 - Concurrent retries are limited to the number of running requests, but at least 1,000.

@@ -9,15 +9,14 @@ import { REMOTE_GATEWAY_OUTLIER_DETECTION } from './resources/gateways/mesh-gate
 import { tcpProxyFilter } from './resources/http-manager.ts'
 import { PERMISSIVE_STAT_PREFIX } from './resources/inbound/inbound.ts'
 import type { BaseResourceKind } from './resources/kinds.ts'
-import { ADS_CONFIG_SOURCE, NO_TIMEOUTS, PANIC_MODE_DISABLED } from './resources/values.ts'
+import { ADS_CONFIG_SOURCE, NO_TIMEOUTS } from './resources/values.ts'
 import { canonicalResources } from './testing/compared-fixture.ts'
 import { readScenario, replay, SCENARIOS, type Scenario } from './testing/scenario-fixture.ts'
 
 /**
  * The recorded resources, adjusted for Hanse's intended differences from Consul:
- * - Consul's mesh gateways route to unhealthy instances if there are no healthy ones.
  * - Consul drops the second of two hosts on an API gateway.
- * - Consul routes to failing prepared query results if many fail (panic threshold), unlike for services.
+ * - Hanse names the statistics of a prepared query's cluster as it does a service's.
  * - Hanse sends exposed gRPC checks over HTTP/2 regardless of the application's protocol, and also accepts them from
  *   the sidecar's own address, the source of same-host calls.
  * - Hanse's gateways serve a host whatever port the Host header has.
@@ -27,21 +26,14 @@ import { readScenario, replay, SCENARIOS, type Scenario } from './testing/scenar
  * - Consul lets calls pass an unavailable authorization service, unless its extension has `Required`.
  */
 function expected(scenario: Scenario, kind: BaseResourceKind): readonly object[] {
-  const recorded =
+  const resources =
     withOutboundRds(JSON.parse(JSON.stringify(scenario.resources ?? {}).replaceAll('APPEND_FORWARD', 'SANITIZE_SET')))[
       kind
     ] ?? []
-  const isOfGateway = kind === 'clusters' && scenario.proxy.includes('-gateway mesh')
   const isAway = ({ name }: { readonly name?: unknown }) => String(name).startsWith('dc2.')
-  const resources: typeof recorded = isOfGateway
-    ? recorded.map((cluster) => (isAway(cluster) ? cluster : { ...PANIC_MODE_DISABLED, ...cluster }))
-    : recorded
   if (scenario.proxy.includes('-gateway terminating') && kind === 'routes') return withoutDefaultTimeouts(resources)
   if (scenario.name === 'prepared-query' && kind === 'clusters') {
-    const asOfServices = ({ name }: { readonly name?: unknown }) => ({
-      alt_stat_name: name,
-      common_lb_config: { healthy_panic_threshold: {} },
-    })
+    const asOfServices = ({ name }: { readonly name?: unknown }) => ({ alt_stat_name: name })
     return resources.map((cluster) => (cluster['type'] === 'EDS' ? { ...cluster, ...asOfServices(cluster) } : cluster))
   }
   if (scenario.name === 'mesh-gateway-two-datacenters' && kind === 'clusters') {
@@ -117,7 +109,7 @@ function withGrpcCheck(resources: readonly object[], kind: BaseResourceKind): re
 
 /**
  * Returns Hanse's resources without what it adds where Consul leaves Envoy's defaults:
- * - Outlier detection may eject up to half of the instances, and HTTP/2 is balanced by least request.
+ * - HTTP/2 is balanced by least request.
  * - A terminating gateway verifies the host without an SNI too, and offers curl's TLS parameters.
  * - A transparent proxy closes connections to unlisted virtual IPs.
  * - Proxies remove identity headers, and so parse the requests to a permissive HTTP port.
@@ -133,7 +125,6 @@ function withoutOwnDefaults(resources: readonly object[], recorded: readonly obj
       const unset = (key: string) => !new RegExp(`"${key}":(?!0)`).test(ofConsul)
       const originates = JSON.stringify(resource).includes('allow_renegotiation')
       return JSON.parse(JSON.stringify(resource), (key, value) => {
-        if (key === 'max_ejection_percent' && value <= 50 && unset(key)) return undefined
         if (key === 'lb_policy' && value === 'LEAST_REQUEST' && unset(key)) return undefined
         if (originates && key === 'tls_params') return {}
         if (key === 'request_headers_to_remove' && value.every((name: string) => IDENTITY_HEADERS.includes(name)))

@@ -29,7 +29,6 @@ const OTHERS = [
   'several',
   'dying',
   'legacy',
-  'twice',
   'rolling',
   'cut',
 ] as const
@@ -533,10 +532,13 @@ async function startInstances(service: string, ...ids: readonly string[]): Promi
   )
 }
 
-function hasEndpoint(id: string, flags: string) {
+/** Envoy gets only the endpoints that are ready. */
+function hasEndpoint(id: string, state: 'healthy' | 'gone') {
   const { port } = instances.get(id)!.address() as AddressInfo
-  const line = new RegExp(`:${port}::health_flags::${flags}$`, 'm')
-  return eventually(`${id} is ${flags}`, async () => assert.match(await distinctClusters(), line))
+  return eventually(`${id} is ${state}`, async () => {
+    const [, flags = 'gone'] = new RegExp(`:${port}::health_flags::(.*)$`, 'm').exec(await distinctClusters()) ?? []
+    assert.equal(flags, state)
+  })
 }
 
 async function failOver(service: string, Service: string): Promise<void> {
@@ -554,27 +556,13 @@ test('a broken instance is ejected even if there are only two, and no request fa
   )
 })
 
-test('the last healthy instance is never ejected, whatever MaxEjectionPercent allows', async () => {
+test('if every ready instance is ejected, they all get calls, and an unready one gets none', async () => {
   await startInstances('tuned', 'a', 'b', 'critical')
   await register('tuned', 'tuned-critical', 'critical')
-  await hasEndpoint('tuned-critical', '/failed_eds_health')
+  await hasEndpoint('tuned-critical', 'gone')
   await responders('tuned', 12, '/bug')
-  assert.match((await responders('tuned', 6)).join(), /^200 tuned-[ab]$/)
-  assert.equal((await distinctClusters()).match(/^tuned.*outlier_check/gm)?.length, 1)
-})
-
-test('instances that share an address, as behind a load balancer, count as one and are not ejected', async () => {
-  await startInstance('twice', 'twice-a')
-  instances.set('twice-again', instances.get('twice-a')!)
-  await register('twice', 'twice-again', 'passing')
-  // Once Envoy has this instance, it also has the earlier instances.
-  await startInstances('twice', 'critical')
-  await register('twice', 'twice-critical', 'critical')
-  await hasEndpoint('twice-critical', '/failed_eds_health')
-  assert.deepEqual(await responders('twice', 8, '/bug'), ['500 twice-a'])
-  assert.deepEqual(await responders('twice', 2), ['200 twice-a'])
-  // Envoy's workers learn of an ejection up to a second later, so responses alone would not show it.
-  assert.doesNotMatch(await distinctClusters(), /^twice.*outlier_check/m)
+  assert.deepEqual(await responders('tuned', 12), ['200 tuned-a', '200 tuned-b'])
+  assert.equal((await distinctClusters()).match(/^tuned.*outlier_check/gm)?.length, 2)
 })
 
 test('no request fails while a rolling restart replaces the cluster', async () => {
@@ -591,7 +579,7 @@ test('no request fails while a rolling restart replaces the cluster', async () =
   const restart = async () => {
     for (const id of ['rolling-a', 'rolling-b']) {
       await register('rolling', id, 'critical')
-      await hasEndpoint(id, '/failed_eds_health')
+      await hasEndpoint(id, 'gone')
       await register('rolling', id, 'passing')
       await hasEndpoint(id, 'healthy')
     }
@@ -613,21 +601,10 @@ test('no request fails while a rolling restart replaces the cluster', async () =
 test('an ejected instance is called again when it is the only healthy one', async () => {
   await startInstances('shrinking', 'a', 'b')
   await responders('shrinking', 14, '/bug')
-  const [left = '', ...others] = await responders('shrinking', 6)
-  assert.deepEqual(others, [])
-  const id = left.slice('200 '.length)
-  await register('shrinking', id, 'critical')
-  await hasEndpoint(id, '/failed_eds_health')
-  await eventually(
-    'nothing is ejected',
-    async () => assert.doesNotMatch(await distinctClusters(), /^shrinking.*outlier_check/m),
-    {
-      // Shorter than the ejection.
-      timeoutMs: 20_000,
-    },
-  )
+  await register('shrinking', 'shrinking-a', 'critical')
+  await hasEndpoint('shrinking-a', 'gone')
   await responders('shrinking', 7, '/bug')
-  assert.match((await responders('shrinking', 6)).join(), /^200 shrinking-[ab]$/)
+  assert.deepEqual(await responders('shrinking', 6), ['200 shrinking-b'])
 })
 
 test('requests fail over when all instances return 500', async () => {

@@ -248,7 +248,7 @@ test('an endpoint change updates only the endpoints of its service', async () =>
   const earlier = new Set((await admin(world.envoys[0]!, counters)).split('\n'))
   await registerPod({ name: 'cart-3', address: '10.1.2.3', services: { cart: API.api }, isReady: false })
   await eventually('Envoy has the change', async () => {
-    assert.match(await admin(world.envoys[0]!, '/clusters'), /10\.1\.2\.3:20000::health_flags::\/failed_eds_health/)
+    assert.doesNotMatch(await admin(world.envoys[0]!, '/clusters'), /10\.1\.2\.3:20000::health_flags/)
   })
   const changed = (await admin(world.envoys[0]!, counters)).split('\n').filter((line) => !earlier.has(line))
   assert.ok(changed.length > 0)

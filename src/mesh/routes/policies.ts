@@ -5,11 +5,19 @@ import type { CompiledDiscoveryChain, DiscoveryGraphNode } from '#codec'
 import { SERVICE_IMPORT_CONNECT_ATTEMPTS } from '../proxy-config/cluster-set.ts'
 import type { RetryPolicy } from './model.ts'
 
-/** Retries a request that failed to connect. An instance may have just stopped, or a gateway may be gone. */
-export const DEFAULT_RETRY: RetryPolicy = { conditions: 'connect-failure', retries: 3, prefersOtherInstance: true }
+/**
+ * Retries a request that failed to connect. An instance may have just stopped, or a gateway may be gone. The attempts
+ * suffice to eject two instances, with five failures each, and then reach one that was ejected earlier.
+ */
+export const DEFAULT_RETRY: RetryPolicy = {
+  conditions: 'connect-failure',
+  retries: 11,
+  backoffMs: 5,
+  prefersOtherInstance: true,
+}
 
 /** The default for a service with zones or failover targets, which a request reaches before any instance is ejected. */
-export const FAILOVER_RETRY: RetryPolicy = { ...DEFAULT_RETRY, retries: 7, attemptsPerPriority: 2 }
+export const FAILOVER_RETRY: RetryPolicy = { ...DEFAULT_RETRY, attemptsPerPriority: 2 }
 
 /** Returns the default retry policy for a resolver node. */
 export function defaultRetryOf({ Targets }: CompiledDiscoveryChain, { Resolver }: DiscoveryGraphNode): RetryPolicy {

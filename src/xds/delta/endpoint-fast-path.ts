@@ -14,7 +14,7 @@ export const AFFECTED_BY_ENDPOINTS: readonly ResourceKind[] = ['clusters', 'endp
 const UNAFFECTED_BY_ENDPOINTS = SEND_ORDER.filter((kind) => !AFFECTED_BY_ENDPOINTS.includes(kind))
 
 /**
- * A cluster's outlier detection depends on how many of its endpoints are healthy, so the two often change together.
+ * A cluster's short timeouts depend on how many of its endpoints are healthy, so the two often change together.
  * Returns the names that then warm. Undefined if a cluster comes without its endpoints, or may have to wait.
  */
 function warmingTogether(

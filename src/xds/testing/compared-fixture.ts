@@ -123,6 +123,12 @@ function canonicalize(value: unknown): unknown {
     if (key === 'max_ejection_percent' && each === 0) continue
     // Consul relies on Envoy ejecting a target's only endpoint, which current Envoy does only if configured to.
     if (key === 'max_ejection_percent' && each === 100) continue
+    // Consul lists unready endpoints, and so must disable panic mode.
+    if (key === 'common_lb_config') continue
+    if (key === 'lb_endpoints') {
+      result[key] = canonicalize(each.filter((endpoint: Json) => endpoint['health_status'] !== 'UNHEALTHY'))
+      continue
+    }
     // By default Consul does not retry a request that failed to connect, and relies on the gateways of other
     // datacenters.
     if (key === 'retry_policy' && DEFAULT_POLICIES.some((policy) => isDeepStrictEqual(each, policy))) continue
@@ -130,7 +136,7 @@ function canonicalize(value: unknown): unknown {
     if (key === 'consecutive_5xx' && each === 20) continue
     if (key === 'split_external_local_origin_errors' || key === 'consecutive_local_origin_failure') continue
     // Consul sets no condition for NumRetries alone, so Envoy retries nothing. Hanse retries connection failures.
-    if (key === 'retry_policy' && isDeepStrictEqual(each, { num_retries: DEFAULT_RETRY.retries })) continue
+    if (key === 'retry_on' && each === DEFAULT_RETRY.conditions) continue
     // Consul sets neither: its Envoys eject nothing from a small cluster, and fail over while a target still has healthy instances.
     if (key === 'always_eject_one_host' || (key === 'policy' && 'cluster_name' in value)) continue
     if (key === 'retry_host_predicate' || key === 'host_selection_retry_max_attempts') continue

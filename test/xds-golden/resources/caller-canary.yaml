@@ -4,7 +4,7 @@
 effects: []
 Cluster AnyHTTP~shop_api.default.dc1.internal.ID.consul: absent
 Cluster canary.shop_api.default.dc1.internal.ID.consul:
-  xds: {version: f12870878397, bytes: 9740dd0d83d7}
+  xds: {version: d41a47c04783, bytes: 6f75f788e522}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -14,7 +14,7 @@ Cluster canary.shop_api.default.dc1.internal.ID.consul:
     max_requests: 2147483647
     max_retries: 2147483647
     retry_budget: {budget_percent.value: 100, min_retry_concurrency: 1000}
-  outlier_detection.max_ejection_percent: 50
+  outlier_detection.max_ejection_percent: 100
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
   transport_socket:
     name: tls
@@ -28,7 +28,7 @@ Cluster canary.shop_api.default.dc1.internal.ID.consul:
       sni: canary.shop_api.default.dc1.internal.ID.consul
       max_session_keys: 32
       "@type": UpstreamTlsContext
-  common_lb_config: {healthy_panic_threshold: {}, update_merge_window: 0s}
+  common_lb_config: {healthy_panic_threshold.value: 33, update_merge_window: 0s}
   alt_stat_name: canary.shop_api.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
   typed_extension_protocol_options.envoy.extensions.upstreams.http.v3.HttpProtocolOptions:
@@ -38,7 +38,7 @@ Cluster canary.shop_api.default.dc1.internal.ID.consul:
       enable_trailers: true
     "@type": HttpProtocolOptions
 Cluster shop_api.default.dc1.internal.ID.consul:
-  xds: {version: d17a11a794d9, bytes: 6ae997a91cc4}
+  xds: {version: 552eeb4c9b4e, bytes: 4fbc5564f213}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -48,7 +48,7 @@ Cluster shop_api.default.dc1.internal.ID.consul:
     max_requests: 2147483647
     max_retries: 2147483647
     retry_budget: {budget_percent.value: 100, min_retry_concurrency: 1000}
-  outlier_detection.max_ejection_percent: 50
+  outlier_detection.max_ejection_percent: 100
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
   transport_socket:
     name: tls
@@ -62,7 +62,7 @@ Cluster shop_api.default.dc1.internal.ID.consul:
       sni: shop_api.default.dc1.internal.ID.consul
       max_session_keys: 32
       "@type": UpstreamTlsContext
-  common_lb_config: {healthy_panic_threshold: {}, update_merge_window: 0s}
+  common_lb_config: {healthy_panic_threshold.value: 33, update_merge_window: 0s}
   alt_stat_name: shop_api.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
   typed_extension_protocol_options.envoy.extensions.upstreams.http.v3.HttpProtocolOptions:
@@ -79,7 +79,7 @@ ClusterLoadAssignment shop_api.default.dc1.internal.ID.consul:
   - lb_endpoints:
     - {endpoint.address.socket_address: {address: 10.1.0.2, port_value: 20000}, health_status: HEALTHY, load_balancing_weight: 1}
 RouteConfiguration shop_api?protocol=http:
-  xds: {version: 9443ca9c7d11, bytes: aadaaef92981}
+  xds: {version: d5b253633f8c, bytes: 87c86d1ed54c}
   same: response_headers_to_remove validate_clusters request_headers_to_remove
   virtual_hosts:
   - name: shop_api
@@ -108,8 +108,9 @@ RouteConfiguration shop_api?protocol=http:
         timeout: 0s
         retry_policy:
           retry_on: connect-failure,refused-stream,retriable-headers
-          num_retries: 3
+          num_retries: 11
           retry_host_predicate: [{name: envoy.retry_host_predicates.previous_hosts, typed_config.@type: PreviousHostsPredicate}]
           host_selection_retry_max_attempts: "20"
+          retry_back_off.base_interval: 0.010s
           retriable_headers: [{name: x-hanse-refused, range_match: {start: "2", end: "9007199254740991"}, invert_match: true}]
         idle_timeout: 0s

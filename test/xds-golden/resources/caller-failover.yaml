@@ -3,7 +3,7 @@
 
 effects: []
 Cluster c225dc1c~shop_db.default.dc2.internal.ID.consul:
-  xds: {version: 9751a86744cf, bytes: aaf6f0a5d3e8}
+  xds: {version: 57b760a0a7d0, bytes: 543f6dc643e6}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -16,7 +16,7 @@ Cluster c225dc1c~shop_db.default.dc2.internal.ID.consul:
   outlier_detection:
     interval: 1s
     base_ejection_time: 1s
-    max_ejection_percent: 99
+    max_ejection_percent: 100
     enforcing_consecutive_5xx: 0
     split_external_local_origin_errors: true
     consecutive_local_origin_failure: 1
@@ -34,11 +34,11 @@ Cluster c225dc1c~shop_db.default.dc2.internal.ID.consul:
       sni: shop_db.default.dc2.internal.ID.consul
       max_session_keys: 32
       "@type": UpstreamTlsContext
-  common_lb_config: {healthy_panic_threshold: {}, update_merge_window: 0s}
+  common_lb_config: {healthy_panic_threshold.value: 33, update_merge_window: 0s}
   alt_stat_name: c225dc1c~shop_db.default.dc2.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster failover-target~00~shop_db.default.dc1.internal.ID.consul:
-  xds: {version: 83bceb42eaa8, bytes: bd16dfb221d7}
+  xds: {version: 2ecad625cacc, bytes: 9adf99e24656}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -56,11 +56,38 @@ Cluster failover-target~00~shop_db.default.dc1.internal.ID.consul:
       sni: shop_db.default.dc1.internal.ID.consul
       max_session_keys: 32
       "@type": UpstreamTlsContext
-  common_lb_config: {healthy_panic_threshold: {}, update_merge_window: 0s}
+  common_lb_config: {healthy_panic_threshold.value: 33, update_merge_window: 0s}
   alt_stat_name: failover-target~00~shop_db.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
+Cluster failover-target~01~shop_db.default.dc1.internal.ID.consul:
+  xds: {version: e2c1943b3bdc, bytes: 3452a5d0789e}
+  type: EDS
+  eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
+  connect_timeout: 5s
+  circuit_breakers.thresholds:
+  - max_connections: 2147483647
+    max_pending_requests: 2147483647
+    max_requests: 2147483647
+    max_retries: 2147483647
+    retry_budget: {budget_percent.value: 100, min_retry_concurrency: 1000}
+  upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
+  transport_socket:
+    name: tls
+    typed_config:
+      common_tls_context:
+        tls_params: {tls_maximum_protocol_version: TLSv1_3, ecdh_curves: [X25519MLKEM768, X25519, P-256]}
+        tls_certificate_sds_secret_configs: [{name: leaf:(self), sds_config: {ads: {}, resource_api_version: V3}}]
+        combined_validation_context:
+          default_validation_context.match_typed_subject_alt_names: [{san_type: URI, matcher.exact: spiffe://ID.consul/ns/default/dc/dc2/svc/shop_db}]
+          validation_context_sds_secret_config: {name: roots, sds_config: {ads: {}, resource_api_version: V3}}
+      sni: shop_db.default.dc2.internal.ID.consul
+      max_session_keys: 32
+      "@type": UpstreamTlsContext
+  common_lb_config: {healthy_panic_threshold.value: 33, update_merge_window: 0s}
+  alt_stat_name: failover-target~01~shop_db.default.dc1.internal.ID.consul
+  upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster failover-target~0~shop_db.default.dc1.internal.ID.consul:
-  xds: {version: 586ec77653bd, bytes: 747151e85d26}
+  xds: {version: 0bd451b4be72, bytes: 6debd5c36996}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -88,11 +115,11 @@ Cluster failover-target~0~shop_db.default.dc1.internal.ID.consul:
       sni: shop_db.default.dc1.internal.ID.consul
       max_session_keys: 32
       "@type": UpstreamTlsContext
-  common_lb_config: {healthy_panic_threshold: {}, update_merge_window: 0s}
+  common_lb_config: {healthy_panic_threshold.value: 33, update_merge_window: 0s}
   alt_stat_name: failover-target~0~shop_db.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster failover-target~1~shop_db.default.dc1.internal.ID.consul:
-  xds: {version: 7236d8182087, bytes: 78fddfbb4b75}
+  xds: {version: b89a72163f15, bytes: 4b0356ff75aa}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -125,11 +152,11 @@ Cluster failover-target~1~shop_db.default.dc1.internal.ID.consul:
       sni: shop_db.default.dc2.internal.ID.consul
       max_session_keys: 32
       "@type": UpstreamTlsContext
-  common_lb_config: {healthy_panic_threshold: {}, update_merge_window: 0s}
+  common_lb_config: {healthy_panic_threshold.value: 33, update_merge_window: 0s}
   alt_stat_name: failover-target~1~shop_db.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster pod_db-0_c225dc1c~shop_db.default.dc2.internal.ID.consul:
-  xds: {version: c60fd11c1f81, bytes: 5651995c2ad4}
+  xds: {version: aeece8b608ce, bytes: e6713808d134}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -142,7 +169,7 @@ Cluster pod_db-0_c225dc1c~shop_db.default.dc2.internal.ID.consul:
   outlier_detection:
     interval: 1s
     base_ejection_time: 1s
-    max_ejection_percent: 99
+    max_ejection_percent: 100
     enforcing_consecutive_5xx: 0
     split_external_local_origin_errors: true
     consecutive_local_origin_failure: 1
@@ -160,11 +187,11 @@ Cluster pod_db-0_c225dc1c~shop_db.default.dc2.internal.ID.consul:
       sni: db-0.pod.shop_db.default.dc2.internal.ID.consul
       max_session_keys: 32
       "@type": UpstreamTlsContext
-  common_lb_config: {healthy_panic_threshold: {}, update_merge_window: 0s}
+  common_lb_config: {healthy_panic_threshold.value: 33, update_merge_window: 0s}
   alt_stat_name: pod_db-0_c225dc1c~shop_db.default.dc2.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster shop_db.default.dc1.internal.ID.consul:
-  xds: {version: 0c5681d93b47, bytes: a4d701dbb2f4}
+  xds: {version: 0ca2623e3628, bytes: 16818eb508a4}
   same: connect_timeout circuit_breakers alt_stat_name
   lb_policy: CLUSTER_PROVIDED
   cluster_type:
@@ -174,6 +201,7 @@ Cluster shop_db.default.dc1.internal.ID.consul:
       - failover-target~0~shop_db.default.dc1.internal.ID.consul
       - failover-target~1~shop_db.default.dc1.internal.ID.consul
       - failover-target~00~shop_db.default.dc1.internal.ID.consul
+      - failover-target~01~shop_db.default.dc1.internal.ID.consul
       "@type": ClusterConfig
 ClusterLoadAssignment c225dc1c~shop_db.default.dc2.internal.ID.consul:
   xds: {version: 308958a2e3fe, bytes: 308958a2e3fe}
@@ -184,6 +212,14 @@ ClusterLoadAssignment failover-target~00~shop_db.default.dc1.internal.ID.consul:
   endpoints:
   - lb_endpoints:
     - {endpoint.address.socket_address: {address: 10.1.0.3, port_value: 20000}, health_status: HEALTHY, load_balancing_weight: 1}
+  policy.overprovisioning_factor: 100000
+ClusterLoadAssignment failover-target~01~shop_db.default.dc1.internal.ID.consul:
+  xds: {version: 87c135a665ae, bytes: 87c135a665ae}
+  endpoints:
+  - lb_endpoints:
+    - endpoint.address.socket_address: {address: 10.1.0.103, port_value: 20000}
+      health_status: HEALTHY
+      load_balancing_weight: 1
   policy.overprovisioning_factor: 100000
 ClusterLoadAssignment failover-target~0~shop_db.default.dc1.internal.ID.consul:
   xds: {version: 96170b3fb0cd, bytes: 96170b3fb0cd}

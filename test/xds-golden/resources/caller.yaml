@@ -2,7 +2,7 @@
 # "same" refers to the lane above. Written by `npm run xds:golden`.
 
 Cluster AnyHTTP~shop_api.default.dc1.internal.ID.consul:
-  xds: {version: d48e3846c67e, bytes: cea21b3123ba}
+  xds: {version: 9b03f342f36c, bytes: 3b225b79f7c1}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -12,7 +12,7 @@ Cluster AnyHTTP~shop_api.default.dc1.internal.ID.consul:
     max_requests: 2147483647
     max_retries: 2147483647
     retry_budget: {budget_percent.value: 100, min_retry_concurrency: 1000}
-  outlier_detection.max_ejection_percent: 50
+  outlier_detection.max_ejection_percent: 100
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
   transport_socket:
     name: tls
@@ -26,7 +26,7 @@ Cluster AnyHTTP~shop_api.default.dc1.internal.ID.consul:
       sni: shop_api.default.dc1.internal.ID.consul
       max_session_keys: 32
       "@type": UpstreamTlsContext
-  common_lb_config: {healthy_panic_threshold: {}, update_merge_window: 0s}
+  common_lb_config: {healthy_panic_threshold.value: 33, update_merge_window: 0s}
   alt_stat_name: AnyHTTP~shop_api.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
   typed_extension_protocol_options.envoy.extensions.upstreams.http.v3.HttpProtocolOptions:
@@ -54,7 +54,7 @@ Cluster original-destination:
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster pod_api-0~shop_api.default.dc1.internal.ID.consul:
-  xds: {version: 5461c15af775, bytes: 65561ea644ba}
+  xds: {version: ca51e934c2d5, bytes: 74a557d7c0db}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -64,7 +64,7 @@ Cluster pod_api-0~shop_api.default.dc1.internal.ID.consul:
     max_requests: 2147483647
     max_retries: 2147483647
     retry_budget: {budget_percent.value: 100, min_retry_concurrency: 1000}
-  outlier_detection: {max_ejection_percent: 50, split_external_local_origin_errors: true, consecutive_local_origin_failure: 1}
+  outlier_detection: {max_ejection_percent: 100, split_external_local_origin_errors: true, consecutive_local_origin_failure: 1}
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
   transport_socket:
     name: tls
@@ -78,11 +78,11 @@ Cluster pod_api-0~shop_api.default.dc1.internal.ID.consul:
       sni: api-0.pod.shop_api.default.dc1.internal.ID.consul
       max_session_keys: 32
       "@type": UpstreamTlsContext
-  common_lb_config: {healthy_panic_threshold: {}, update_merge_window: 0s}
+  common_lb_config: {healthy_panic_threshold.value: 33, update_merge_window: 0s}
   alt_stat_name: pod_api-0~shop_api.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster pod_db-0~shop_db.default.dc1.internal.ID.consul:
-  xds: {version: e155b82dcdda, bytes: b95c6f18e49c}
+  xds: {version: e3b13fabe01a, bytes: d1a0eb208310}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -92,7 +92,7 @@ Cluster pod_db-0~shop_db.default.dc1.internal.ID.consul:
     max_requests: 2147483647
     max_retries: 2147483647
     retry_budget: {budget_percent.value: 100, min_retry_concurrency: 1000}
-  outlier_detection: {max_ejection_percent: 50, split_external_local_origin_errors: true, consecutive_local_origin_failure: 1}
+  outlier_detection: {max_ejection_percent: 100, split_external_local_origin_errors: true, consecutive_local_origin_failure: 1}
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
   transport_socket:
     name: tls
@@ -106,7 +106,7 @@ Cluster pod_db-0~shop_db.default.dc1.internal.ID.consul:
       sni: db-0.pod.shop_db.default.dc1.internal.ID.consul
       max_session_keys: 32
       "@type": UpstreamTlsContext
-  common_lb_config: {healthy_panic_threshold: {}, update_merge_window: 0s}
+  common_lb_config: {healthy_panic_threshold.value: 33, update_merge_window: 0s}
   alt_stat_name: pod_db-0~shop_db.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster pods_20000~shop_api.default.dc1.internal.ID.consul:
@@ -184,7 +184,7 @@ Cluster restored_addresses:
   upstream_bind_config.socket_options: [{level: "1", name: "12", int_value: "3"}]
   ignore_health_on_host_removal: true
 Cluster shop_db.default.dc1.internal.ID.consul:
-  xds: {version: 5db2b0b52a19, bytes: c12912a762c4}
+  xds: {version: 23ae2a4252e7, bytes: 4296eea6e683}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -194,7 +194,7 @@ Cluster shop_db.default.dc1.internal.ID.consul:
     max_requests: 2147483647
     max_retries: 2147483647
     retry_budget: {budget_percent.value: 100, min_retry_concurrency: 1000}
-  outlier_detection: {max_ejection_percent: 50, split_external_local_origin_errors: true, consecutive_local_origin_failure: 1}
+  outlier_detection: {max_ejection_percent: 100, split_external_local_origin_errors: true, consecutive_local_origin_failure: 1}
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
   transport_socket:
     name: tls
@@ -208,7 +208,7 @@ Cluster shop_db.default.dc1.internal.ID.consul:
       sni: shop_db.default.dc1.internal.ID.consul
       max_session_keys: 32
       "@type": UpstreamTlsContext
-  common_lb_config: {healthy_panic_threshold: {}, update_merge_window: 0s}
+  common_lb_config: {healthy_panic_threshold.value: 33, update_merge_window: 0s}
   alt_stat_name: shop_db.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster syn_filter:
@@ -922,7 +922,7 @@ Listener public_listener:10.1.0.1:20000:
       on_match.action: {name: plaintext:refused, typed_config: {value: plaintext:refused, "@type": StringValue}}
     on_no_match.action: {name: closed, typed_config: {value: closed, "@type": StringValue}}
 RouteConfiguration shop_api?protocol=http:
-  xds: {version: 28181de23e55, bytes: b4186af1ec93}
+  xds: {version: 8d5b3fdec86d, bytes: cb52de4cd42b}
   virtual_hosts:
   - name: shop_api.default.default.dc1
     domains: ["*"]
@@ -933,9 +933,10 @@ RouteConfiguration shop_api?protocol=http:
         timeout: 0s
         retry_policy:
           retry_on: connect-failure,refused-stream,retriable-headers
-          num_retries: 3
+          num_retries: 11
           retry_host_predicate: [{name: envoy.retry_host_predicates.previous_hosts, typed_config.@type: PreviousHostsPredicate}]
           host_selection_retry_max_attempts: "20"
+          retry_back_off.base_interval: 0.010s
           retriable_headers: [{name: x-hanse-refused, range_match: {start: "2", end: "9007199254740991"}, invert_match: true}]
         idle_timeout: 0s
   response_headers_to_remove: [x-hanse-refused]

@@ -3,10 +3,10 @@
 
 effects: [closes all connections with health check /db, drains chain local_app_db_5432_tcp of Listener public_listener:10.1.0.3:20000]
 Cluster api.default.dc1.internal.ID.consul:
-  xds: {version: 4197ea336b8d, bytes: cdaae974a792}
+  xds: {version: 37a47950eab4, bytes: 2b836afa50ac}
   same: type eds_cluster_config connect_timeout circuit_breakers outlier_detection transport_socket common_lb_config alt_stat_name upstream_connection_options typed_extension_protocol_options
 Cluster db.default.dc1.internal.ID.consul:
-  xds: {version: 5b57f2251e98, bytes: a393b5ecee4b}
+  xds: {version: 85580a40586e, bytes: 3a41becbc817}
   same: type eds_cluster_config connect_timeout circuit_breakers outlier_detection transport_socket common_lb_config alt_stat_name upstream_connection_options
 Cluster held_checks: absent
 Cluster lane:1:dc1/*:db: absent
@@ -55,7 +55,7 @@ Cluster pods_20000~web.default.dc1.internal.ID.consul:
 Cluster refused_addresses: absent
 Cluster restored_addresses: absent
 Cluster web.default.dc1.internal.ID.consul:
-  xds: {version: 49876573bb9a, bytes: 76334c036028}
+  xds: {version: f525447af437, bytes: b713016c8c97}
   same: type eds_cluster_config connect_timeout circuit_breakers outlier_detection transport_socket common_lb_config alt_stat_name upstream_connection_options
 ClusterLoadAssignment refused_addresses: absent
 ClusterLoadAssignment restored_addresses: absent
@@ -218,7 +218,7 @@ Listener public_listener:10.1.0.3:20000:
   - {same: closed}
   listener_filters: [{name: envoy.filters.listener.tls_inspector, typed_config.@type: TlsInspector}]
 RouteConfiguration api:
-  xds: {version: 6a11b0ebb887, bytes: bd7187e00925}
+  xds: {version: 420b5cfd9cd7, bytes: f0c1b7c7b5fd}
   same: response_headers_to_remove validate_clusters request_headers_to_remove
   virtual_hosts:
   - name: api.default.default.dc1
@@ -229,9 +229,10 @@ RouteConfiguration api:
         cluster: api.default.dc1.internal.ID.consul
         retry_policy:
           retry_on: connect-failure,refused-stream,retriable-headers
-          num_retries: 3
+          num_retries: 11
           retry_host_predicate: [{name: envoy.retry_host_predicates.previous_hosts, typed_config.@type: PreviousHostsPredicate}]
           host_selection_retry_max_attempts: "20"
+          retry_back_off.base_interval: 0.010s
           retriable_headers: [{name: x-hanse-refused, range_match: {start: "2", end: "9007199254740991"}, invert_match: true}]
 RouteConfiguration open_connections:
   xds: {version: d0f5d4f488f0, bytes: 00f8206d4445}

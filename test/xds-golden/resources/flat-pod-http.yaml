@@ -9,7 +9,7 @@ effects:
 - removes Cluster lane:2:*/*:api
 - removes Cluster lane:6:dc1/web:api
 Cluster api.default.dc1.internal.ID.consul:
-  xds: {version: 2c9a8236d5ab, bytes: 3886f4a71b1f}
+  xds: {version: df97fb7a5f0b, bytes: 3ed1892f5719}
   same: type eds_cluster_config connect_timeout circuit_breakers outlier_detection upstream_bind_config common_lb_config alt_stat_name upstream_connection_options typed_extension_protocol_options
   transport_socket:
     name: tls
@@ -24,7 +24,7 @@ Cluster api.default.dc1.internal.ID.consul:
       max_session_keys: 32
       "@type": UpstreamTlsContext
 Cluster db.default.dc1.internal.ID.consul:
-  xds: {version: 754db7d601ec, bytes: 0b58d23445a2}
+  xds: {version: b5a3cba7b052, bytes: 466f4f0b292f}
   same: type eds_cluster_config connect_timeout circuit_breakers outlier_detection upstream_bind_config common_lb_config alt_stat_name upstream_connection_options
   transport_socket:
     name: tls
@@ -322,7 +322,7 @@ Cluster pods_20000~web.default.dc1.internal.ID.consul:
       max_session_keys: 32
       "@type": UpstreamTlsContext
 Cluster web.default.dc1.internal.ID.consul:
-  xds: {version: 4ef822a50ebf, bytes: bce3928fc041}
+  xds: {version: dd8e3cacc23e, bytes: bfba42dfe794}
   same: type eds_cluster_config connect_timeout circuit_breakers outlier_detection upstream_bind_config common_lb_config alt_stat_name upstream_connection_options
   transport_socket:
     name: tls

@@ -2,7 +2,7 @@
 # "same" refers to the lane above. Written by `npm run xds:golden`.
 
 Cluster api.default.dc1.internal.ID.consul:
-  xds: {version: e70f196bb026, bytes: 1cfe17b33a75}
+  xds: {version: f0ff52ab4a45, bytes: 8017d3edf7ce}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -12,7 +12,7 @@ Cluster api.default.dc1.internal.ID.consul:
     max_requests: 2147483647
     max_retries: 2147483647
     retry_budget: {budget_percent.value: 100, min_retry_concurrency: 1000}
-  outlier_detection.max_ejection_percent: 50
+  outlier_detection.max_ejection_percent: 100
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
   transport_socket:
     name: tls
@@ -26,7 +26,7 @@ Cluster api.default.dc1.internal.ID.consul:
       sni: api.default.dc1.internal.ID.consul
       max_session_keys: 32
       "@type": UpstreamTlsContext
-  common_lb_config: {healthy_panic_threshold: {}, update_merge_window: 0s}
+  common_lb_config: {healthy_panic_threshold.value: 33, update_merge_window: 0s}
   alt_stat_name: api.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
   typed_extension_protocol_options.envoy.extensions.upstreams.http.v3.HttpProtocolOptions:
@@ -36,7 +36,7 @@ Cluster api.default.dc1.internal.ID.consul:
       enable_trailers: true
     "@type": HttpProtocolOptions
 Cluster db.default.dc1.internal.ID.consul:
-  xds: {version: 122d88fa6d7b, bytes: b802ab7baf7e}
+  xds: {version: 2158fa93971b, bytes: 266023ade08d}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -46,7 +46,7 @@ Cluster db.default.dc1.internal.ID.consul:
     max_requests: 2147483647
     max_retries: 2147483647
     retry_budget: {budget_percent.value: 100, min_retry_concurrency: 1000}
-  outlier_detection: {max_ejection_percent: 50, split_external_local_origin_errors: true, consecutive_local_origin_failure: 1}
+  outlier_detection: {max_ejection_percent: 100, split_external_local_origin_errors: true, consecutive_local_origin_failure: 1}
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
   transport_socket:
     name: tls
@@ -60,7 +60,7 @@ Cluster db.default.dc1.internal.ID.consul:
       sni: db.default.dc1.internal.ID.consul
       max_session_keys: 32
       "@type": UpstreamTlsContext
-  common_lb_config: {healthy_panic_threshold: {}, update_merge_window: 0s}
+  common_lb_config: {healthy_panic_threshold.value: 33, update_merge_window: 0s}
   alt_stat_name: db.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster held_checks:
@@ -298,7 +298,7 @@ Cluster restored_addresses:
   upstream_bind_config.socket_options: [{level: "1", name: "12", int_value: "3"}]
   ignore_health_on_host_removal: true
 Cluster web.default.dc1.internal.ID.consul:
-  xds: {version: 3a2915a16e04, bytes: 61dfe2c55dc4}
+  xds: {version: fb5cadc483b8, bytes: cb24710e56f4}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -308,7 +308,7 @@ Cluster web.default.dc1.internal.ID.consul:
     max_requests: 2147483647
     max_retries: 2147483647
     retry_budget: {budget_percent.value: 100, min_retry_concurrency: 1000}
-  outlier_detection: {max_ejection_percent: 50, split_external_local_origin_errors: true, consecutive_local_origin_failure: 1}
+  outlier_detection: {max_ejection_percent: 100, split_external_local_origin_errors: true, consecutive_local_origin_failure: 1}
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
   transport_socket:
     name: tls
@@ -322,7 +322,7 @@ Cluster web.default.dc1.internal.ID.consul:
       sni: web.default.dc1.internal.ID.consul
       max_session_keys: 32
       "@type": UpstreamTlsContext
-  common_lb_config: {healthy_panic_threshold: {}, update_merge_window: 0s}
+  common_lb_config: {healthy_panic_threshold.value: 33, update_merge_window: 0s}
   alt_stat_name: web.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 ClusterLoadAssignment api.default.dc1.internal.ID.consul:
@@ -1119,7 +1119,7 @@ Listener public_listener:10.1.0.3:20000:
       on_match.action: {name: closed, typed_config: {value: closed, "@type": StringValue}}
     on_no_match.action: {name: local_app_db_5432_tcp, typed_config: {value: local_app_db_5432_tcp, "@type": StringValue}}
 RouteConfiguration api:
-  xds: {version: 60ed56fb4351, bytes: e5e6d8b213af}
+  xds: {version: cf57347ca415, bytes: b306983c849c}
   virtual_hosts:
   - name: api.default.default.dc1
     domains: ["*"]
@@ -1130,9 +1130,10 @@ RouteConfiguration api:
         timeout: 0s
         retry_policy:
           retry_on: connect-failure,refused-stream,retriable-headers
-          num_retries: 3
+          num_retries: 11
           retry_host_predicate: [{name: envoy.retry_host_predicates.previous_hosts, typed_config.@type: PreviousHostsPredicate}]
           host_selection_retry_max_attempts: "20"
+          retry_back_off.base_interval: 0.010s
           retriable_headers: [{name: x-hanse-refused, range_match: {start: "2", end: "9007199254740991"}, invert_match: true}]
   response_headers_to_remove: [x-hanse-refused]
   validate_clusters: true

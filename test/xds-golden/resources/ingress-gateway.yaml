@@ -2,7 +2,7 @@
 # "same" refers to the lane above. Written by `npm run xds:golden`.
 
 Cluster shop_api.default.dc1.internal.ID.consul:
-  xds: {version: 946107b0f210, bytes: 8ab0d9537f4c}
+  xds: {version: 7ae87d782a2c, bytes: 93817c9bd728}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -12,7 +12,7 @@ Cluster shop_api.default.dc1.internal.ID.consul:
     max_requests: 2147483647
     max_retries: 2147483647
     retry_budget: {budget_percent.value: 100, min_retry_concurrency: 1000}
-  outlier_detection.max_ejection_percent: 50
+  outlier_detection.max_ejection_percent: 100
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
   transport_socket:
     name: tls
@@ -26,7 +26,7 @@ Cluster shop_api.default.dc1.internal.ID.consul:
       sni: shop_api.default.dc1.internal.ID.consul
       max_session_keys: 32
       "@type": UpstreamTlsContext
-  common_lb_config: {healthy_panic_threshold: {}, update_merge_window: 0s}
+  common_lb_config: {healthy_panic_threshold.value: 33, update_merge_window: 0s}
   alt_stat_name: shop_api.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
   typed_extension_protocol_options.envoy.extensions.upstreams.http.v3.HttpProtocolOptions:
@@ -105,7 +105,7 @@ Listener mesh_gateways:
   internal_listener: {}
   stat_prefix: mesh_gateways
 RouteConfiguration 8080:
-  xds: {version: e6f5c8f08be6, bytes: 1d71ec327128}
+  xds: {version: 2ffa27592737, bytes: c8fde4117a18}
   virtual_hosts:
   - name: shop_api
     domains: [shop.test, shop.test:8080]
@@ -116,9 +116,10 @@ RouteConfiguration 8080:
         timeout: 0s
         retry_policy:
           retry_on: connect-failure,reset,refused-stream,retriable-headers
-          num_retries: 3
+          num_retries: 11
           retry_host_predicate: [{name: envoy.retry_host_predicates.previous_hosts, typed_config.@type: PreviousHostsPredicate}]
           host_selection_retry_max_attempts: "20"
+          retry_back_off.base_interval: 0.010s
           retriable_headers: [{name: x-hanse-refused, range_match: {start: "2", end: "9007199254740991"}, invert_match: true}]
         idle_timeout: 0s
     - match.prefix: /
@@ -127,9 +128,10 @@ RouteConfiguration 8080:
         timeout: 0s
         retry_policy:
           retry_on: connect-failure,refused-stream,retriable-headers
-          num_retries: 3
+          num_retries: 11
           retry_host_predicate: [{name: envoy.retry_host_predicates.previous_hosts, typed_config.@type: PreviousHostsPredicate}]
           host_selection_retry_max_attempts: "20"
+          retry_back_off.base_interval: 0.010s
           retriable_headers: [{name: x-hanse-refused, range_match: {start: "2", end: "9007199254740991"}, invert_match: true}]
         idle_timeout: 0s
   response_headers_to_remove: [x-hanse-refused]

@@ -26,7 +26,7 @@ Cluster local_app:
           address.socket_address: {address: 127.0.0.1, port_value: 8080}
           health_check_config.address.socket_address: {address: 127.120.139.50, port_value: 20700}
 Cluster rates.default.dc1.internal.ID.consul:
-  xds: {version: d0c18065168c, bytes: 65debf800178}
+  xds: {version: 0f933457b56e, bytes: 7cbb5dcc9a4b}
   same: type eds_cluster_config connect_timeout circuit_breakers outlier_detection transport_socket common_lb_config alt_stat_name upstream_connection_options typed_extension_protocol_options
 Listener lanes:tcp:local_app: absent
 Listener mesh_gateways: absent
@@ -93,7 +93,7 @@ RouteConfiguration open_connections:
     domains: ["*"]
     routes: [{match.prefix: /, direct_response.status: 200}]
 RouteConfiguration rates:
-  xds: {version: f144079615fa, bytes: eed41ae7b1a1}
+  xds: {version: f841d7b8dc2d, bytes: 86421ab4e885}
   same: response_headers_to_remove validate_clusters request_headers_to_remove
   virtual_hosts:
   - name: rates.default.default.dc1
@@ -104,9 +104,10 @@ RouteConfiguration rates:
         cluster: rates.default.dc1.internal.ID.consul
         retry_policy:
           retry_on: connect-failure,refused-stream,retriable-headers
-          num_retries: 3
+          num_retries: 11
           retry_host_predicate: [{name: envoy.retry_host_predicates.previous_hosts, typed_config.@type: PreviousHostsPredicate}]
           host_selection_retry_max_attempts: "20"
+          retry_back_off.base_interval: 0.010s
           retriable_headers: [{name: x-hanse-refused, range_match: {start: "2", end: "9007199254740991"}, invert_match: true}]
 Secret handshake:ledger: absent
 TypedExtensionConfig connect_authz:ledger: absent

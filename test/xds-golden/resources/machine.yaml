@@ -91,7 +91,7 @@ Cluster local_app:
     cluster_name: local_app
     endpoints: [{lb_endpoints: [{endpoint.address.socket_address: {address: 127.0.0.1, port_value: 8080}}]}]
 Cluster rates.default.dc1.internal.ID.consul:
-  xds: {version: 925f56ac59a5, bytes: 2938f0e78107}
+  xds: {version: 0ef3656ca381, bytes: de3137426b0b}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -101,7 +101,7 @@ Cluster rates.default.dc1.internal.ID.consul:
     max_requests: 2147483647
     max_retries: 2147483647
     retry_budget: {budget_percent.value: 100, min_retry_concurrency: 1000}
-  outlier_detection.max_ejection_percent: 50
+  outlier_detection.max_ejection_percent: 100
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
   transport_socket:
     name: tls
@@ -115,7 +115,7 @@ Cluster rates.default.dc1.internal.ID.consul:
       sni: rates.default.dc1.internal.ID.consul
       max_session_keys: 32
       "@type": UpstreamTlsContext
-  common_lb_config: {healthy_panic_threshold: {}, update_merge_window: 0s}
+  common_lb_config: {healthy_panic_threshold.value: 33, update_merge_window: 0s}
   alt_stat_name: rates.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
   typed_extension_protocol_options.envoy.extensions.upstreams.http.v3.HttpProtocolOptions:
@@ -350,7 +350,7 @@ RouteConfiguration open_connections:
       typed_per_filter_config.envoy.filters.http.fault: {delay: {fixed_delay: 4s, percentage.numerator: 100}, "@type": HTTPFault}
     - {match.prefix: /, metadata.filter_metadata.envoy.filters.http.lua.hold: true, direct_response.status: 200}
 RouteConfiguration rates:
-  xds: {version: 9ebc069502bc, bytes: 4a7741a00aab}
+  xds: {version: 84d65791cd2a, bytes: e62dc3df1395}
   virtual_hosts:
   - name: rates.default.default.dc1
     domains: ["*"]
@@ -361,9 +361,10 @@ RouteConfiguration rates:
         timeout: 0s
         retry_policy:
           retry_on: connect-failure,refused-stream,retriable-headers
-          num_retries: 3
+          num_retries: 11
           retry_host_predicate: [{name: envoy.retry_host_predicates.previous_hosts, typed_config.@type: PreviousHostsPredicate}]
           host_selection_retry_max_attempts: "20"
+          retry_back_off.base_interval: 0.010s
           retriable_headers: [{name: x-hanse-refused, range_match: {start: "2", end: "9007199254740991"}, invert_match: true}]
   response_headers_to_remove: [x-hanse-refused]
   validate_clusters: true

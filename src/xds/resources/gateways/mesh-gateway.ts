@@ -23,7 +23,6 @@ import { withServerSettings } from '../hop-clusters.ts'
 import { type Hop, ONLY_GATEWAY_CONNECT_TIMEOUT_MS, REPLACEABLE } from '../hops.ts'
 import { CLOSE_CONNECTION_FILTER, type TcpDestination, tcpProxyFilter } from '../http-manager.ts'
 import type { Cluster, Filter, FilterChain, Listener, ProxyResources } from '../kinds.ts'
-import { PANIC_IF_ALL_EJECTED } from '../outbound/cluster-set.ts'
 import { roundRobinConfig } from '../outbound/clusters.ts'
 import {
   clusterDiscoverySettings,
@@ -32,7 +31,12 @@ import {
   edsResourcesOf,
   fastRefreshDnsClusterSettings,
 } from '../outbound/discovery.ts'
-import { instanceOutlierDetection, listedEndpoints, mayHaveSeveral } from '../outbound/outlier-detection.ts'
+import {
+  instanceOutlierDetection,
+  listedEndpoints,
+  mayHaveSeveral,
+  PANIC_IF_FEW_LEFT,
+} from '../outbound/outlier-detection.ts'
 import { buildEnvoyAddress, PANIC_MODE_DISABLED, TLS_INSPECTOR } from '../values.ts'
 import { instanceClusterFields, instanceSelectionFilters, keyedLoadAssignment } from './instance-selection.ts'
 
@@ -118,7 +122,7 @@ function serviceResources(targets: readonly MeshGatewayServiceTarget[], settings
     const variants = renderedServices.get(target) ?? []
     const known = variants.find((each) => each.settings === key)
     if (known) return known
-    const [name, endpoints] = [target.SNI.toLowerCase(), listedEndpoints(target.Endpoints, Boolean(target.SlowStart))]
+    const [name, endpoints] = [target.SNI.toLowerCase(), listedEndpoints(target.Endpoints)]
     const instances = settings.routesInstances ? instanceCluster(target, settings) : undefined
     const clusters = [
       localCluster(settings, { name, endpoints }, target.SlowStart),
@@ -240,8 +244,8 @@ const localCluster = (
     name,
     discovery: clusterDiscoverySettings(name, endpoints, dnsDiscoveryType(Config, 'STRICT_DNS')),
     connectTimeoutMs: localTimeoutMs(ConnectTimeoutMs, endpoints, Boolean(slowStart)),
-    outlier_detection: instanceOutlierDetection(endpoints, false, Boolean(slowStart)),
-    ...(slowStart ? PANIC_IF_ALL_EJECTED : PANIC_MODE_DISABLED),
+    outlier_detection: instanceOutlierDetection(),
+    ...PANIC_IF_FEW_LEFT,
   })
 
 /**

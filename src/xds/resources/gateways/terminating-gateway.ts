@@ -39,7 +39,13 @@ import {
   dnsDiscoveryType,
   edsResourcesOf,
 } from '../outbound/discovery.ts'
-import { instanceOutlierDetection, isHashed, listedEndpoints, mayHaveSeveral } from '../outbound/outlier-detection.ts'
+import {
+  instanceOutlierDetection,
+  isHashed,
+  listedEndpoints,
+  mayHaveSeveral,
+  PANIC_IF_FEW_LEFT,
+} from '../outbound/outlier-detection.ts'
 import type { RenderContext } from '../render-context.ts'
 import { renderForwarding } from '../routes/routes.ts'
 import { downstreamMtlsSocket, meshTlsSecrets } from '../tls/tls.ts'
@@ -87,12 +93,12 @@ export function terminatingGatewayResources(
       ...proxyConfig.Services.flatMap((each) => tlsOriginationSecrets(each, context)),
     ],
     clusters: [
-      ...targets.map(({ service, target }) => clusterOf(proxyConfig, service, target)),
+      ...targets.map(({ service, target }) => clusterOf(proxyConfig, service, target, context)),
       ...distinctByName(exits.map(({ cluster }) => cluster)),
       ...keys.values(),
     ],
     endpoints: targets.flatMap(({ service, target }) =>
-      target.IsAddress ? [] : edsResourcesOf(target.SNI, listedEndpoints(target.Endpoints, hasSlowStart(service))),
+      target.IsAddress ? [] : edsResourcesOf(target.SNI, endpointsOf(service, target, context)),
     ),
     listeners: [
       // First, so that an exit exists when its target gets a connection.
@@ -182,13 +188,18 @@ const routesTo = (
 
 const hasSlowStart = ({ LoadBalancer }: LinkedServiceConfig): boolean => Boolean(LoadBalancer?.SlowStart)
 
+/** Without lanes, a TCP cluster keeps its unready endpoints, so that a deny can still close their connections. */
+const endpointsOf = (service: LinkedServiceConfig, { Endpoints }: LinkedServiceTarget, { envoy }: RenderContext) =>
+  envoy.lanes || isL7Protocol(service.Protocol) || hasSlowStart(service) ? listedEndpoints(Endpoints) : Endpoints
+
 function clusterOf(
   proxyConfig: TerminatingGatewayConfig,
   service: LinkedServiceConfig,
   target: LinkedServiceTarget,
+  context: RenderContext,
 ): Cluster {
   const { SNI: name, IsAddress, Exit } = target
-  const Endpoints = listedEndpoints(target.Endpoints, hasSlowStart(service))
+  const Endpoints = endpointsOf(service, target, context)
   const tls = service.CAFile === '' ? undefined : tlsOriginationSocket(service, target)
   const dnsType = dnsDiscoveryType(proxyConfig.Config, 'LOGICAL_DNS')
   const connectTimeoutMs = proxyConfig.ConnectTimeoutMs || service.ConnectTimeoutMs
@@ -200,12 +211,10 @@ function clusterOf(
     discovery: IsAddress ? atAddress(target, dnsType) : clusterDiscoverySettings(name, Endpoints, dnsType),
     connectTimeoutMs,
     ...loadBalancingConfig(service.LoadBalancer),
-    // A TCP cluster gets no outlier detection, because the outlier detection settings would change with the endpoints.
-    // Envoy replaces a cluster whenever its settings change, and tcp-close.ts cannot close the connections of a
-    // replaced cluster when a deny intention is added.
-    outlier_detection: isL7Protocol(service.Protocol)
-      ? instanceOutlierDetection(Endpoints, isHashed(service.LoadBalancer), hasSlowStart(service))
-      : {},
+    // A TCP cluster keeps Envoy's defaults. Envoy replaces a cluster whose settings change, and tcp-close.ts cannot
+    // close the connections of a replaced cluster when a deny intention is added.
+    outlier_detection: isL7Protocol(protocol) ? instanceOutlierDetection(isHashed(service.LoadBalancer)) : {},
+    ...(isL7Protocol(protocol) && PANIC_IF_FEW_LEFT),
     isReplaceable: isL7Protocol(protocol) && !connectTimeoutMs && mayHaveSeveral(Endpoints, hasSlowStart(service)),
     ...(tls && { transport_socket: tls }),
     protocol,

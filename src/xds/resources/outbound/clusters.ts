@@ -20,7 +20,7 @@ import type { Cluster, LoadAssignment, Secret } from '../kinds.ts'
 import type { RenderContext } from '../render-context.ts'
 import type { ClusterUse } from '../sidecar-parts.ts'
 import { upstreamMtlsSocket } from '../tls/tls.ts'
-import { msToProtoDuration, PANIC_MODE_DISABLED, speaksHttp2 } from '../values.ts'
+import { msToProtoDuration, speaksHttp2 } from '../values.ts'
 import { aggregateOf, exportOverprovisioningFactor, PANIC_IF_ALL_EJECTED } from './cluster-set.ts'
 import { clusterDiscoverySettings, edsResourcesOf, withLocalityPriorities } from './discovery.ts'
 import { renderedTargets } from './last-resort.ts'
@@ -29,6 +29,7 @@ import {
   isInRemoteDatacenter,
   listedEndpoints,
   mayHaveSeveral,
+  PANIC_IF_FEW_LEFT,
   targetOutlierDetection,
 } from './outlier-detection.ts'
 import {
@@ -83,17 +84,15 @@ function balancerOf({ Name }: ResolvedCluster, { owner }: ClusterUse): LoadBalan
 const listedCache = new ObjectIdentityMemo<ResolvedCluster>()
 
 /** Returns a cluster with only the endpoints that Envoy gets. */
-function asListed(cluster: ResolvedCluster, use: ClusterUse): ResolvedCluster {
-  if (!slowStartOf(balancerOf(cluster, use))) return cluster
-  return listedCache.get([cluster], () => ({
+const asListed = (cluster: ResolvedCluster): ResolvedCluster =>
+  listedCache.get([cluster], () => ({
     ...cluster,
     Targets: cluster.Targets.map((target) => ({
       ...target,
-      Endpoints: listedEndpoints(target.Endpoints, true),
-      ...(target.Tiers && { Tiers: target.Tiers.map((tier) => listedEndpoints(tier, true)) }),
+      Endpoints: listedEndpoints(target.Endpoints),
+      ...(target.Tiers && { Tiers: target.Tiers.map(listedEndpoints) }),
     })),
   }))
-}
 
 /** Returns the Envoy clusters of one upstream cluster. A sticky one still needs withOwnMemberOrder(). */
 export function renderUpstreamCluster(
@@ -102,7 +101,7 @@ export function renderUpstreamCluster(
   use: ClusterUse,
   context: RenderContext,
 ): Cluster[] {
-  return clustersOf(caller, asListed(cluster, use), use, balancerOf(cluster, use), context).map((each) => {
+  return clustersOf(caller, asListed(cluster), use, balancerOf(cluster, use), context).map((each) => {
     if (each.name !== cluster.Name) return each
     const thresholds = [{ ...each.circuit_breakers?.thresholds?.[0], ...RETRY_BUDGET }]
     return { ...each, circuit_breakers: { thresholds } }
@@ -159,7 +158,7 @@ function clustersOf(
       ...(!target.IsPlaintext && {
         transport_socket: upstreamMtlsSocket(Service, SNI, SpiffeIDs, TLS.Outgoing, peerRootsName(target)),
       }),
-      ...(cluster.ClusterSet || hasSlowStart ? PANIC_IF_ALL_EJECTED : PANIC_MODE_DISABLED),
+      ...(cluster.ClusterSet ? PANIC_IF_ALL_EJECTED : PANIC_IF_FEW_LEFT),
       alt_stat_name: Name,
       protocol: upstream.Protocol,
     }
@@ -214,8 +213,8 @@ const ranked = (assignment: LoadAssignment, { Tiers }: ResolvedTarget): LoadAssi
 const endpointsCache = new ObjectIdentityMemo<readonly LoadAssignment[]>()
 
 /** Returns the endpoints of one cluster. Memoized, so that all proxies with the cluster share the same objects. */
-export const clusterEndpoints = (cluster: ResolvedCluster, use: ClusterUse): readonly LoadAssignment[] =>
-  assignmentsOf(asListed(cluster, use))
+export const clusterEndpoints = (cluster: ResolvedCluster, _?: ClusterUse): readonly LoadAssignment[] =>
+  assignmentsOf(asListed(cluster))
 
 const assignmentsOf = (cluster: ResolvedCluster): readonly LoadAssignment[] =>
   endpointsCache.get([cluster], () =>

@@ -23,14 +23,13 @@ import {
   filterStateSetter,
   hostRange,
   NO_TIMEOUTS,
-  PANIC_MODE_DISABLED,
   PASSTHROUGH_CLUSTER,
   SERVER_NAME_KEY,
   TLS_INSPECTOR,
 } from '../values.ts'
 import type { FilterChainWithRanges } from './destination-matcher.ts'
 import { clusterDiscoverySettings, edsResourcesOf } from './discovery.ts'
-import { gatewayOutlierDetection } from './outlier-detection.ts'
+import { EJECT_UNREACHABLE, listedEndpoints, PANIC_IF_FEW_LEFT } from './outlier-detection.ts'
 
 type Action = Message<'envoy.config.route.v3.RouteAction'>
 type ListenerFilter = Message<'envoy.config.listener.v3.ListenerFilter'>
@@ -160,12 +159,12 @@ export const externalDestinationClusters = ({ Service, Transparent, TLS }: Clust
   Transparent.Destinations.map(({ Protocol, Target: { Name, SNI, SpiffeIDs, ConnectTimeoutMs, Endpoints } }) =>
     buildCluster('externalDestination', {
       name: Name,
-      discovery: clusterDiscoverySettings(Name, Endpoints),
+      discovery: clusterDiscoverySettings(Name, listedEndpoints(Endpoints)),
       connectTimeoutMs: ConnectTimeoutMs,
       circuit_breakers: {},
-      outlier_detection: gatewayOutlierDetection(Endpoints),
+      outlier_detection: EJECT_UNREACHABLE,
       transport_socket: upstreamMtlsSocket(Service, SNI, SpiffeIDs, TLS.Outgoing),
-      ...PANIC_MODE_DISABLED,
+      ...PANIC_IF_FEW_LEFT,
       alt_stat_name: Name,
       protocol: Protocol,
     }),
@@ -173,4 +172,6 @@ export const externalDestinationClusters = ({ Service, Transparent, TLS }: Clust
 
 /** Returns the terminating gateway endpoints of each destination. */
 export const externalDestinationEndpoints = ({ Transparent }: OutboundConfig): LoadAssignment[] =>
-  Transparent.Destinations.flatMap(({ Target: { Name, Endpoints } }) => edsResourcesOf(Name, Endpoints))
+  Transparent.Destinations.flatMap(({ Target: { Name, Endpoints } }) =>
+    edsResourcesOf(Name, listedEndpoints(Endpoints)),
+  )

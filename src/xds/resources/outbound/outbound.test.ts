@@ -43,7 +43,7 @@ test('a cluster with slow start does not depend on its instances, and lists the 
   const rendered = [[true], [true, false, false], [true, true], [true, true, true]].map((health) => {
     const Endpoints = health.map((Healthy, index) => ({ Address: `10.0.1.${index}`, Port: 80, Weight: 1, Healthy }))
     const cluster = { ...named, Targets: [{ ...target, Gateway: 'none' as const, Endpoints }] }
-    const [listed] = clusterEndpoints(cluster, use)
+    const [listed] = clusterEndpoints(cluster)
     assert.equal(listed?.endpoints?.[0]?.lb_endpoints?.length, health.filter(Boolean).length)
     return renderUpstreamCluster(sidecarFromJson({ Service: 'web' }), cluster, use, context)
   })

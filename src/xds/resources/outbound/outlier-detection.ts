@@ -1,33 +1,39 @@
 /**
  * Outlier detection: which endpoints Envoy may eject from a cluster, and for which failures.
  *
- * Ejection must not cause an outage. Clusters never fall back to unhealthy endpoints (`PANIC_MODE_DISABLED`), but Envoy
- * counts unhealthy endpoints too when it applies `max_ejection_percent`. The limits here therefore depend on how many
- * endpoints are healthy. They always leave one healthy endpoint in the cluster, unless a failover target can take the
- * requests (see last-resort.ts).
+ * An ejection outlasts its cause, and must not hide the only instance that works. So Envoy may eject every endpoint,
+ * and its panic mode ignores the ejections when few endpoints are left. A limit would instead keep the instances that
+ * failed last, and hide those that have recovered. Panic mode ignores health too, so clusters list only ready endpoints.
  *
- * Envoy replaces a cluster whose settings change, which restarts every slow start window. A cluster with slow start
- * therefore lists only healthy endpoints, and has constant limits.
+ * Envoy replaces a cluster whose settings change, which restarts every slow start window. The settings of a cluster
+ * with slow start therefore do not depend on the number of its endpoints.
  */
 import { ChunkedListMemo } from '#base'
 import type { LoadBalancer } from '#codec'
 import type { ResolvedCluster, ResolvedEndpoint, ResolvedTarget, ResolvedUpstream } from '#mesh'
 import type { Cluster } from '../kinds.ts'
-import { hasLastResort } from './last-resort.ts'
+import { isLocalFallback } from './last-resort.ts'
 import { configuredOutlierDetection } from './upstream-limits.ts'
 
 type OutlierDetection = NonNullable<Cluster['outlier_detection']>
 type Endpoints = readonly ResolvedEndpoint[]
 
-const ENVOY_DEFAULT_PERCENT = 10
 const ALL = 100
-const HALF: OutlierDetection = { max_ejection_percent: ALL / 2 }
+const EJECT_ANY: OutlierDetection = { max_ejection_percent: ALL }
+
+/**
+ * Ignores ejections while less than a third of the endpoints are left, so that a broken page cannot push all calls onto
+ * a few instances. With zones or failover targets, Envoy ignores them only if no endpoint is left.
+ */
+export const PANIC_IF_FEW_LEFT: Pick<Cluster, 'common_lb_config'> = {
+  common_lb_config: { healthy_panic_threshold: { value: 33 } },
+}
 
 /**
  * Ejects on connection failures only. A 5xx response comes from the application, so the response says nothing about the
  * health of the gateway in between.
  */
-const EJECT_UNREACHABLE: OutlierDetection = {
+export const EJECT_UNREACHABLE: OutlierDetection = {
   split_external_local_origin_errors: true,
   // This threshold is lower than the number of attempts for one request, so that the request's remaining retries go to
   // another endpoint.
@@ -65,23 +71,11 @@ const ONE_CONNECT_FAILURE: OutlierDetection = {
 export const isHashed = (balancer: LoadBalancer | null | undefined): boolean =>
   balancer?.Policy === 'ring_hash' || balancer?.Policy === 'maglev'
 
-/**
- * Outlier detection for a cluster of service instances. Ejects a failing instance even if the cluster has only two
- * instances.
- */
-export const instanceOutlierDetection = (
-  endpoints: Endpoints,
-  hasSessions = false,
-  hasSlowStart = false,
-): OutlierDetection => limited(endpoints, hasSlowStart, hasSessions ? TOLERATE_BROKEN_PAGE : {})
-
-/**
- * Outlier detection for a cluster of gateways: ejects unreachable gateways, but always keeps one gateway. A gateway
- * also looks unreachable if the service behind the gateway has no instances. If all gateways were ejected, requests
- * would keep failing after that service recovers.
- */
-export const gatewayOutlierDetection = (endpoints: Endpoints): OutlierDetection =>
-  leavingOneHealthyEndpoint(endpoints, EJECT_UNREACHABLE)
+/** Outlier detection for a cluster of service instances. */
+export const instanceOutlierDetection = (hasSessions = false): OutlierDetection => ({
+  ...EJECT_ANY,
+  ...(hasSessions && TOLERATE_BROKEN_PAGE),
+})
 
 /** Outlier detection for the mesh gateways that all clusters of remote instances share. Only TCP failures reach it. */
 export const SHARED_GATEWAY_OUTLIER_DETECTION: OutlierDetection = {
@@ -94,13 +88,15 @@ const ALSO_FOR_5XX: OutlierDetection = { enforcing_consecutive_5xx: ALL }
 
 /**
  * Outlier detection for remote instances without a further target. The ejection outlasts the connect timeout that
- * each attempt at a dead instance costs. Only healthy instances are listed, so the limit need not depend on their number.
+ * each attempt at a dead instance costs.
  */
-const EJECT_REMOTE_INSTANCES: OutlierDetection = {
-  ...EJECT_FOR_FAILOVER,
-  ...ALSO_FOR_5XX,
-  ...HALF,
-}
+const EJECT_REMOTE_INSTANCES: OutlierDetection = { ...EJECT_FOR_FAILOVER, ...ALSO_FOR_5XX }
+
+/** A refused request has status 503. An instance that could refuse without being ejected would hide the ejected ones. */
+const alsoForRefusals = (hasSessions = false): OutlierDetection => ({
+  enforcing_consecutive_gateway_failure: ALL,
+  ...(hasSessions && { consecutive_gateway_failure: TOLERATE_BROKEN_PAGE.consecutive_5xx }),
+})
 
 /**
  * Outlier detection for a remote target that calls can leave. With several endpoints, each is ejected after one
@@ -110,13 +106,6 @@ const leavingDatacenter = (hasSeveral: boolean): OutlierDetection => ({
   ...EJECT_FOR_FAILOVER,
   ...(hasSeveral ? { consecutive_local_origin_failure: 1 } : {}),
 })
-
-/**
- * Raises the ejection limit to 50% for zone-aware routing. Envoy retries only in the nearest zone that has a usable
- * instance, so it must be able to eject a whole zone. A higher limit would let 5xx responses push all calls onto a few
- * instances.
- */
-const zoneEjection = ({ Tiers }: ResolvedTarget): OutlierDetection => (Tiers ? HALF : {})
 
 /** Whether a target is in a different datacenter than the proxy. */
 export const isInRemoteDatacenter = (datacenter: string, { SNI, Peer }: ResolvedTarget): boolean =>
@@ -144,59 +133,35 @@ export function targetOutlierDetection(
   const sessions = hasSessions ? TOLERATE_BROKEN_PAGE : undefined
   const tcp = isTcp ? ONE_CONNECT_FAILURE : undefined
   const configured = configuredOutlierDetection(upstream)
-  const isConfigured = Object.keys(configured).length > 0
+  if (Object.keys(configured).length > 0)
+    return Targets.map(() => ({ ...EJECT_ANY, ...ALWAYS_EJECT_ONE_HOST, ...configured }))
   return Targets.map((target) => {
-    const { Endpoints } = target
     const remote = isInRemoteDatacenter(datacenter, target)
     const instances = hasInstances?.(target)
+    const dialsInstances = instances || (target.Gateway === 'none' && !target.Peer)
+    const refusals = dialsInstances && !isTcp ? alsoForRefusals(hasSessions) : undefined
     // A cluster of remote instances stays the same when it loses its endpoints.
     const usable = Targets.filter((each) => healthyCount(each.Endpoints) > 0 || (instances && each === target))
-    // A 5xx response may eject a whole target only if calls can return to a last resort.
-    const canReturn = usable.length > 1 && usable.some((each) => hasLastResort(cluster, each))
+    // Any 5xx response may move calls to another target only if they can return to a local one.
+    const canReturn = usable.length > 1 && usable.some((each) => isLocalFallback(cluster, each))
     const canLeave = ClusterSet || (usable.includes(target) && (canReturn || target !== usable.at(-1)))
     if (!canLeave) {
-      if (instances)
-        return isConfigured ? { ...ALWAYS_EJECT_ONE_HOST, ...configured } : { ...EJECT_REMOTE_INSTANCES, ...sessions }
-      if (remote && !isConfigured) return { ...limited(Endpoints, hasSlowStart, EJECT_UNREACHABLE), ...tcp }
-      if (isConfigured) return limited(Endpoints, hasSlowStart, { ...zoneEjection(target), ...configured })
-      const thresholds = { ...(sessions ?? (target.Tiers && UNAVAILABLE_FIRST)), ...tcp }
-      // Also without zones, since a lost node can have several instances.
-      return limited(Endpoints, hasSlowStart, { ...HALF, ...thresholds })
+      if (instances) return { ...EJECT_REMOTE_INSTANCES, ...sessions }
+      if (remote) return { ...EJECT_UNREACHABLE, ...tcp, ...refusals }
+      return { ...EJECT_ANY, ...(sessions ?? (target.Tiers && UNAVAILABLE_FIRST)), ...tcp }
     }
-    if (isConfigured) return { max_ejection_percent: ALL, ...ALWAYS_EJECT_ONE_HOST, ...configured }
-    if (ClusterSet && !remote) return EJECT_UNREACHABLE
+    if (ClusterSet && !remote) return { ...EJECT_UNREACHABLE, ...refusals }
+    const hasSeveral = instances || mayHaveSeveral(target.Endpoints, hasSlowStart)
     return {
-      ...(remote ? leavingDatacenter(instances || mayHaveSeveral(Endpoints, hasSlowStart)) : EJECT_FOR_FAILOVER),
+      ...(remote ? leavingDatacenter(hasSeveral) : EJECT_FOR_FAILOVER),
       ...tcp,
-      ...(canReturn && { ...ALSO_FOR_5XX, ...(sessions ?? UNAVAILABLE_FIRST) }),
+      ...(canReturn ? { ...ALSO_FOR_5XX, ...(sessions ?? UNAVAILABLE_FIRST) } : refusals),
     }
   })
 }
 
-/**
- * Lets Envoy eject at least one endpoint. With the default limit of 10%, Envoy ejects nothing from a cluster of fewer
- * than ten endpoints.
- */
+/** Without it, a configured limit such as 10% would eject nothing from a small cluster. */
 const ALWAYS_EJECT_ONE_HOST: OutlierDetection = { always_eject_one_host: true }
-
-function limited(endpoints: Endpoints, hasSlowStart: boolean, detection: OutlierDetection): OutlierDetection {
-  if (!hasSlowStart) return leavingOneHealthyEndpoint(endpoints, detection)
-  const isLower = (detection.max_ejection_percent ?? ALL) < ALL / 2
-  return { ...detection, ...(isLower ? ALWAYS_EJECT_ONE_HOST : HALF) }
-}
-
-function leavingOneHealthyEndpoint(endpoints: Endpoints, detection: OutlierDetection): OutlierDetection {
-  const safe = safePercent(endpoints)
-  return {
-    ...detection,
-    ...((detection.max_ejection_percent ?? ENVOY_DEFAULT_PERCENT) > safe ? { max_ejection_percent: safe } : {}),
-    ...(healthyCount(endpoints) > 1 ? ALWAYS_EJECT_ONE_HOST : {}),
-  }
-}
-
-/** The highest ejection percentage that still leaves one healthy endpoint. */
-const safePercent = (endpoints: Endpoints): number =>
-  Math.ceil((ALL * Math.max(healthyCount(endpoints), 1)) / Math.max(endpoints.length, 1)) - 1
 
 const healthyCount = (endpoints: Endpoints): number => healthy.get(endpoints).length
 
@@ -206,6 +171,5 @@ export const mayHaveSeveral = (endpoints: Endpoints, hasSlowStart: boolean): boo
 
 const healthy = new ChunkedListMemo((endpoints: Endpoints) => endpoints.filter(({ Healthy }) => Healthy))
 
-/** The endpoints that a cluster lists. */
-export const listedEndpoints = (endpoints: Endpoints, hasSlowStart: boolean): Endpoints =>
-  hasSlowStart ? healthy.get(endpoints) : endpoints
+/** The endpoints that a cluster with panic mode may list. */
+export const listedEndpoints = (endpoints: Endpoints): Endpoints => healthy.get(endpoints)

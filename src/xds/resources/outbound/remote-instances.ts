@@ -94,7 +94,6 @@ export function choosingInstances(
       eds_cluster_config: { eds_config: ADS_CONFIG_SOURCE, service_name: instancesEdsName(target) },
     },
     transport_socket: { ...tls, typed_config: { ...tls!.typed_config!, auto_host_sni: true } },
-    ...PANIC_IF_ALL_EJECTED,
     metadata: { filter_metadata: { [METADATA]: { cluster: gatewayClusterName(target) } } },
     ...connectionAge(INSTANCE_CONNECTION_AGE, upstream),
   }
