@@ -1,8 +1,10 @@
 /**
  * An Envoy with this build's bootstrap moves between this build's server and that of the previous release.
- * Each server keeps the other's lanes open, and can close them.
+ * Each server keeps the other's lanes open, can close them, and enforces the other's L7 intentions.
  */
 
+import assert from 'node:assert/strict'
+import { createServer, get } from 'node:http'
 import { after, test } from 'node:test'
 import { connect } from 'node:tls'
 import { findFreePorts } from '#local'
@@ -67,4 +69,48 @@ test('lanes stay open and revocable through a rollback and the next upgrade', as
   await allow('web')
   await eventually('this build closes the lanes of both', () => [cart, laterCart].every(hasEnded))
   await Promise.all([web, laterWeb].map(assertEchoes))
+})
+
+test('L7 intentions that rely on an inherited protocol are enforced after a rollback', async (context) => {
+  const own = new TestBed({ defaults: defaultsOf(PREVIOUS_RELEASE) })
+  context.after(() => own.stop())
+  const [port = 0, sidecarPort = 0] = await findFreePorts(2)
+  const application = createServer((_, response) => response.end()).listen(port, LOOPBACK)
+  context.after(() => application.close())
+  const [http = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0] = await findFreePorts(5)
+  const ports = { http, dns: -1, server, serf_lan, serf_wan, grpc }
+  let datacenter = await own.make({ name: 'dc1', ports })
+  datacenter.startServer()
+  await datacenter.ready()
+  const put = (body: object) => datacenter.client.expect('PUT', '/v1/config', { body })
+  const allow = (PathPrefix: string) => {
+    const Permissions = [
+      { Action: 'allow', HTTP: { PathPrefix } },
+      { Action: 'deny', HTTP: { PathPrefix: '/' } },
+    ]
+    return put({ Kind: 'service-intentions', Name: 'api', Sources: [{ Name: 'web', Permissions }] })
+  }
+  await put({ Kind: 'proxy-defaults', Name: 'global', Config: { protocol: 'http' } })
+  await put({ Kind: 'service-defaults', Name: 'api' })
+  await allow('/a')
+  const id = await registerPod(datacenter.client, { service: 'api', address: LOOPBACK, port, sidecarPort })
+  await startEnvoy(own.programs, { folder: own.root, datacenter, id, node: POD_NODE })
+  const identity = await identityOf(datacenter, 'web')
+  const createConnection = () => connect({ host: LOOPBACK, port: sidecarPort, ...identity })
+  const statusOf = (path: string) =>
+    new Promise((resolve, reject) => {
+      get({ path, createConnection }, (response) => resolve(response.resume().statusCode)).on('error', reject)
+    })
+  const statusesAre = (expected: readonly number[]) =>
+    eventually(`/a and /b get ${expected}`, async () =>
+      assert.deepEqual(await Promise.all(['/a', '/b'].map(statusOf)), expected),
+    )
+  await statusesAre([200, 403])
+
+  await datacenter.server?.stop()
+  datacenter = await own.make({ name: 'dc1', ports, serverProgram: releasedProgram(PREVIOUS_RELEASE) })
+  datacenter.startServer()
+  await datacenter.ready()
+  await allow('/b')
+  await statusesAre([403, 200])
 })
