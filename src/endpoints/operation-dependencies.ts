@@ -297,10 +297,11 @@ export interface OperationDependencies {
   readonly ca?: DatacenterCA
   /** Auto-encrypt settings. If unset, this server issues no certificates to client agents. */
   readonly autoEncrypt?: AutoEncryptTlsSettings | undefined
-  /** Reports the servers that lack Hanse's extensions. If unset, none does. */
-  readonly callerDatacenters?: (datacenters: readonly string[]) => IntentionFeatureSupport
-  /** Lists the servers that read a service-defaults without `Protocol` as `tcp`. If unset, none does. */
-  readonly serversWithoutInheritance?: () => readonly FederatedServer[]
+  /** Reports the servers that lack a feature, by default Hanse's extensions. If unset, none does. */
+  readonly callerDatacenters?: (
+    datacenters: readonly string[],
+    feature?: 'hanseExtensions' | 'inheritsProtocol',
+  ) => IntentionFeatureSupport
   /** Whether the server port demands a client certificate for RPC. If unset, it does not. */
   readonly verifiesIncoming?: () => boolean
   readonly refusesPeering?: boolean

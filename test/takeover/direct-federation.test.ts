@@ -48,6 +48,21 @@ async function assertForwarding(from: DatacenterNode, to: DatacenterNode, dc: st
   assert.ok(snapshot.text.length > 100)
 }
 
+/** Consul reads a service-defaults without Protocol as tcp, and would stop replicating at a router for that service. */
+async function assertNoInheritedProtocol(hanse: DatacenterNode, consul: DatacenterNode): Promise<void> {
+  const defaults = { Kind: 'service-defaults', Name: 'api' }
+  const router = { Kind: 'service-router', Name: 'api', Routes: [{ Match: { HTTP: { PathPrefix: '/a' } } }] }
+  const rejection = /"consul-1\\?" in \\?"dc2.* without Protocol/
+  await hanse.api('PUT', 'config', { Kind: 'proxy-defaults', Name: 'global', Config: { protocol: 'http' } })
+  await hanse.api('PUT', 'config', defaults)
+  assert.match((await hanse.request('PUT', 'config', router)).text, rejection)
+  assert.match((await consul.request('PUT', 'config', router)).text, rejection)
+  await hanse.api('PUT', 'config', { ...defaults, Protocol: 'http' })
+  await hanse.api('PUT', 'config', router)
+  assert.match((await hanse.request('PUT', 'config', defaults)).text, rejection)
+  await eventually('Consul has the router', () => consul.api('GET', 'config/service-router/api'))
+}
+
 for (const [product, secure] of [
   ['consul', true],
   ['hanse', true],
@@ -62,6 +77,7 @@ for (const [product, secure] of [
       await assertForwarding(primary, secondary, 'dc2')
 
       await primary.api('PUT', 'config', { Kind: 'service-defaults', Name: 'web', Protocol: 'http' })
+      if (hanse === primary) await assertNoInheritedProtocol(primary, secondary)
       await eventually('the secondary has the primary’s CA, and signs with it', async () => {
         const [here, there] = [
           await secondary.api<Roots>('GET', 'connect/ca/roots'),

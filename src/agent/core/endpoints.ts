@@ -94,15 +94,13 @@ export function createServerRpcEndpoints(
           return remote.length > 0 && remote.every(({ isHanse }) => !isHanse)
         },
       }),
-      callerDatacenters(datacenters) {
+      callerDatacenters(datacenters, feature = 'hanseExtensions') {
         const members = [...gossip.lan.members(), ...(gossip.wan?.members() ?? [])]
         return {
-          unaware: serversWithout(members, 'hanseExtensions'),
+          unaware: serversWithout(members, feature),
           unheard: datacentersWithoutServers(members, datacenters),
         }
       },
-      serversWithoutInheritance: () =>
-        serversWithout([...gossip.lan.members(), ...(gossip.wan?.members() ?? [])], 'inheritsProtocol'),
       verifiesIncoming: () => options.tls().internalRpc.verifyIncoming,
       refusesPeering: !config.allowsPeering,
       consulMembers: federation.consulMembers,

@@ -14,6 +14,7 @@ import {
 } from '#mesh'
 import type { ReadTx } from '#state'
 import type { OperationDependencies } from '../operation-dependencies.ts'
+import { replicatingDatacenters } from './caller-datacenters.ts'
 import { kubernetesPortsIn } from './kubernetes-ports.ts'
 import { readServicePods } from './service-pods.ts'
 
@@ -79,9 +80,13 @@ export function entryLayersForWrites(tx: ReadTx): EntryLayers {
 /** Returns the federation's entries for a write of one of them, which no local entry may block or justify. */
 export function configEntrySourceForWrites(
   tx: ReadTx,
-  federation: Pick<OperationDependencies, 'consulMembers' | 'serversWithoutInheritance'> = {},
+  federation: Pick<OperationDependencies, 'consulMembers' | 'callerDatacenters'> = {},
 ): ConfigEntrySource {
-  const servers = federation.serversWithoutInheritance?.().map(({ node, datacenter }) => `"${node}" in "${datacenter}"`)
+  const support = federation.callerDatacenters?.(replicatingDatacenters(tx), 'inheritsProtocol')
+  const servers = support && [
+    ...support.unaware.map(({ node, datacenter }) => `server "${node}" in "${datacenter}"`),
+    ...support.unheard.map((datacenter) => `the servers of "${datacenter}" (not seen yet)`),
+  ]
   const replicas = { ...entryLayersForWrites(tx).replicas, serversWithoutInheritance: servers }
   // Consul knows nothing of ports, and would fail to replicate an entry that relies on their protocols.
   return federation.consulMembers?.list().length ? { ...replicas, kubernetes: undefined } : replicas

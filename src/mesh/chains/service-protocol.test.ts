@@ -101,7 +101,7 @@ test('a write that needs the inherited protocol is rejected while a server would
     all: (kind) => entries.all(kind),
     serversWithoutInheritance: ['"c1" in "dc2"'],
   })
-  const message = /"tcp".*: server "c1" in "dc2" reads a service-defaults without Protocol as "tcp"/
+  const message = /"tcp".*: "c1" in "dc2" may read a service-defaults without Protocol as "tcp"/
   for (const needsHttp of [ROUTER, L7, ingress('http')]) {
     assert.throws(() => write(beside(written(API)), needsHttp), { message })
     assert.throws(() => write(beside(written(needsHttp)), API), { message })

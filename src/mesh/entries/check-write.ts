@@ -126,7 +126,7 @@ export function validateConfigEntryChange(
   // Consul would stop replicating, and an earlier release would fail the calls.
   const failure = server && failureOf(() => checkDependents(withoutInheritedProtocols(before), change, datacenter))
   if (!failure) return
-  const problem = `${failure.message}: server ${server} reads a service-defaults without Protocol as "tcp", so set Protocol there`
+  const problem = `${failure.message}: ${server} may read a service-defaults without Protocol as "tcp", so set Protocol there`
   throw meshError('ENTRY_INVALID', { problem, kind: change.kind, name: change.name })
 }
 

@@ -19,7 +19,7 @@ export interface ConfigEntrySource {
   readonly kubernetes?: KubernetesPortSource | undefined
   /** Set by `withoutInheritedProtocols()`. */
   readonly inheritsNoProtocol?: boolean
-  /** For a write: the servers that replicate it, and read a service-defaults without `Protocol` as `tcp`. */
+  /** For a write: the servers that replicate it, and may read a service-defaults without `Protocol` as `tcp`. */
   readonly serversWithoutInheritance?: readonly string[] | undefined
   /** Whether a subset exists only in a local entry, and is unknown to the gateways of the datacenter that has the target. */
   readonly isUnroutable?:
