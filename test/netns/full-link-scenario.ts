@@ -17,6 +17,7 @@ const FULL = { megabits: 1, queueMs: 1_100 }
 const TRANSFER_BYTES = 700_000
 /** Longer than the silence after which a request brings a PING. */
 const PAUSE_MS = 1_500
+const CALL_TIMEOUT_MS = 120_000
 
 const world = new WanWorld()
 let web: Service
@@ -24,14 +25,15 @@ let web: Service
 const application = () =>
   createServer(async (request, response) => {
     const { length } = await buffer(request).catch(() => [])
-    response.setHeader('received', length).end(Buffer.alloc(Number(request.url.slice(1))))
+    response.writeHead(200, { received: length }).end(Buffer.alloc(Number(request.url.slice(1))))
   })
 
 async function exchange(sent: number, wanted: number): Promise<void> {
   const { host, port } = web.upstreams[0]!
   const session = connect(`http://${host}:${port}`).on('error', () => undefined)
   let result = ''
-  const stream = session.request({ ':method': 'POST', ':path': `/${wanted}` }).end(Buffer.alloc(sent))
+  const signal = AbortSignal.timeout(CALL_TIMEOUT_MS)
+  const stream = session.request({ ':method': 'POST', ':path': `/${wanted}` }, { signal }).end(Buffer.alloc(sent))
   stream.on('response', (headers) => (result = `${headers[':status']} ${headers['received']}`))
   const body = await buffer(stream).finally(() => session.destroy())
   assert.equal(`${result} ${body.length}`, `200 ${sent} ${wanted}`, String(body.subarray(0, 200)))
