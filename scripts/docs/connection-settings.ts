@@ -6,6 +6,7 @@ import { ENVOY_MEMORY_LIMIT_VARIABLE } from '#mesh'
 import { HEAP_SHARES, SHORTEST_IDLE_SECONDS } from '../../src/xds/bootstrap/overload.ts'
 import { GATEWAY_BUFFERS, STREAMS_PER_CONNECTION } from '../../src/xds/resources/flow-control.ts'
 import {
+  FAR_HTTP2_AGE_MS,
   HOPS,
   type HopSettings,
   type PeerSettings,
@@ -148,7 +149,7 @@ TCP keepalive detects a dead peer on an idle connection. While data is unacknowl
 
 | Connection | Socket option | Closed after |
 |---|---|---|
-| HTTP/2 and gRPC | \`TCP_USER_TIMEOUT\` | ${time(HTTP2_USER_TIMEOUT_MS)}, or ${time(REPLACEABLE.http2.userTimeoutMs)} if another instance can take the calls; the keepalive is then ${probes(REPLACEABLE.http2.keepalive)} |
+| HTTP/2 and gRPC, except to a local mesh gateway | \`TCP_USER_TIMEOUT\` | ${time(HTTP2_USER_TIMEOUT_MS)}, or ${time(REPLACEABLE.http2.userTimeoutMs)} if another instance can take the calls; the keepalive is then ${probes(REPLACEABLE.http2.keepalive)} |
 | To the xDS server | \`TCP_USER_TIMEOUT\` | As long as its keepalive takes |
 | Others, on Linux 6.15 or later | \`TCP_RTO_MAX_MS\` | About 22 s |
 | Others, on older kernels or with \`hanse connect envoy -bootstrap\` | None | About 15 minutes, as without the mesh |
@@ -158,8 +159,11 @@ With \`TCP_RTO_MAX_MS\`, a TCP server that half-closes its connection and then s
 For such a server, set a high \`envoy_tcp_user_timeout_ms\` on its callers and gateways, which replaces that option.
 
 The destination's PINGs are such unacknowledged data. So its end of an HTTP/2 connection to a dead caller usually closes at the PING timeout, even when idle.
-Any frame from the caller restarts that timeout. A PING waits behind the response, so a download of many MiB can time out if its connection carries less than about 50 kB/s.
+Any frame restarts a PING's timeout. A PING waits behind data, so a transfer of many MiB can time out below about 50 kB/s.
 If the caller's sidecar forwards TCP, the application acknowledges the PINGs, and must not stop reading for that long.
+
+Behind mesh gateways, silence looks like a queue. An HTTP/2 connection there takes new requests for ${time(FAR_HTTP2_AGE_MS)}, unless \`MaxConnections\` is set.
+Its requests wait until a kernel or the PING gives up.
 
 On other operating systems, Envoy uses only keepalive towards servers, and PINGs. These keys in a proxy's \`Config\`, or in \`proxy-defaults\`, change the settings towards servers:
 
@@ -213,7 +217,6 @@ export function connectionSettingsReference(): ReferencePage {
     'No hop has a default [request timeout](traffic-management.md#timeouts), except `admin` with 15 s.',
     '## Towards servers (clusters)',
     serverTable(),
-    'For a remote exporter of a ServiceImport, the PING follows 1 s of silence and times out after 5 s.',
     DEAD_PEERS,
   ])
   return { text, problems: findDocMismatches(Object.keys(HOPS), summaries.keys()) }
