@@ -58,9 +58,9 @@ export class Instance {
   async #remove(): Promise<void> {
     await this.#inject('unready')
     await sleep(TERMINATION_MS)
-    await this.#begin('crash', () => this.#host.remove().then(() => () => undefined))
-    await this.#fleet.deletePod(this.#pod)
-    await this.#world.write()
+    const deregister = () => this.#fleet.deletePod(this.#pod).then(() => this.#world.write())
+    const endCrash = await this.#begin('crash', () => this.#host.remove().then(() => deregister))
+    await endCrash()
   }
 
   async #fail({ action, forMs, noticedAfterMs }: Extract<Step, { forMs: number }>): Promise<void> {

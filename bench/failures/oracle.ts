@@ -5,6 +5,8 @@
  * - An unready instance gets no calls.
  * - No call fails while an instance has been accepting calls for five seconds, unless it was in flight to an instance
  *   that failed, or went to a silent one before that could be detected.
+ *
+ * The last has one known limit, which is counted separately: Envoy cannot retry an upload that exceeds its buffer.
  */
 
 /** The time that proxies get to learn that an instance is back, or unready. */
@@ -13,6 +15,9 @@ export const SETTLE_MS = 5_000
 export const CLOSE_MS = 250
 /** The limits of "Dead peers" in docs/reference/connection-settings.md, and 3 s for the next call and for a busy machine. */
 export const DETECTION_MS = { http1: 25_000, http2: 10_000 }
+
+/** The largest request that every proxy can retry. */
+export const RETRY_BUFFER_BYTES = 1 << 20
 
 /** A time in which an instance did not accept calls. */
 export interface Outage {
@@ -32,6 +37,7 @@ export interface ObservedCall {
   readonly startMs: number
   readonly endMs: number
   readonly error?: string
+  readonly uploadBytes?: number
   readonly isSafe: boolean
   readonly version: keyof typeof DETECTION_MS
   /** The instance of each arrival. */
@@ -41,14 +47,14 @@ export interface ObservedCall {
 /** The verdicts that break an invariant. */
 export const VIOLATIONS = ['repeated', 'sent to an unready instance', 'failed'] as const
 /** The reasons for which a call may fail. */
-export const EXCUSES = ['no instance', 'in flight', 'undetected silence'] as const
+export const EXCUSES = ['no instance', 'in flight', 'undetected silence', 'too large to retry'] as const
 
 /** The outcome of a call. */
 export type Verdict = 'ok' | (typeof VIOLATIONS)[number] | (typeof EXCUSES)[number]
 
 /** Judges a call. Every instance needs an outage for the time before its start, and for that after its removal. */
 export function judge(call: ObservedCall, outages: readonly Outage[]): Verdict {
-  const { startMs, endMs, receivers, version } = call
+  const { startMs, endMs, receivers, version, uploadBytes = 0 } = call
   if (receivers.length > 1 && !call.isSafe) return 'repeated'
   const wasUnready = ({ instance, effect, appliedMs, repairMs }: Outage) =>
     effect === 'unready' && receivers.includes(instance) && appliedMs + SETTLE_MS <= startMs && endMs < repairMs
@@ -72,5 +78,8 @@ export function judge(call: ObservedCall, outages: readonly Outage[]): Verdict {
   if (suspects.some(wasInFlight)) return 'in flight'
   const wasUndetected = ({ effect, appliedMs, untilMs }: Outage) =>
     effect === 'silence' && startMs <= Math.min(appliedMs + DETECTION_MS[version], untilMs + SETTLE_MS)
-  return suspects.some(wasUndetected) ? 'undetected silence' : 'failed'
+  if (suspects.some(wasUndetected)) return 'undetected silence'
+  const neededRetry = ({ effect, untilMs }: Outage) =>
+    effect !== 'pause' && effect !== 'unready' && startMs <= untilMs && receivers.length === 0
+  return uploadBytes > RETRY_BUFFER_BYTES && suspects.some(neededRetry) ? 'too large to retry' : 'failed'
 }

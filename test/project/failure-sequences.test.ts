@@ -66,6 +66,15 @@ test('judge() excuses the calls that start before a silent instance is detected'
   assert.equal(verdictOf(18, 19, [outage('a', 'silence', 10, 12)]), 'failed')
 })
 
+test('judge() counts an upload separately if a proxy would have had to retry more than its buffer', () => {
+  const refusing = [outage('a', 'shutdown', 10, 20)]
+  const large = { uploadBytes: 2_000_000 }
+  assert.equal(verdictOf(15, 16, refusing, large), 'too large to retry')
+  assert.equal(verdictOf(15, 16, refusing, { uploadBytes: 1_000_000 }), 'failed')
+  assert.equal(verdictOf(15, 16, refusing, { ...large, receivers: ['b'] }), 'failed')
+  assert.equal(verdictOf(21, 22, refusing, large), 'failed')
+})
+
 test('sequenceOf() replays a seed, and keeps one to four instances', () => {
   for (let seed = 1; seed <= 100; seed++) {
     const { steps, instances } = sequenceOf(seed, 240)
