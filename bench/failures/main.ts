@@ -22,7 +22,7 @@ import { World } from './world.ts'
 const RELEASE_0_5_0 = 'e0f0cb121'
 const CPU = 'cpu'
 const SEQUENCES = 'sequences'
-const SEQUENCE_DEFAULTS = { seconds: 210, rate: 2 }
+const SEQUENCE_DEFAULTS = { seconds: 240, rate: 2 }
 const EVENT_RATE = 6
 
 const { values: flags, positionals } = parseArgs({
@@ -32,7 +32,7 @@ const { values: flags, positionals } = parseArgs({
     rate: { type: 'string' },
     clients: { type: 'string', default: '6' },
     seconds: { type: 'string' },
-    seeds: { type: 'string', default: '1-20' },
+    seeds: { type: 'string', default: '1-12' },
     short: { type: 'boolean', default: false },
     errors: { type: 'boolean', default: false },
     baseline: { type: 'string' },

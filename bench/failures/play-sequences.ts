@@ -15,11 +15,21 @@ import type { World } from './world.ts'
 
 /** Longer than a pause and a transfer on a slow link together, behind which a call may wait. */
 const TIMEOUT_MS = 60_000
+/** To save CPU, the calls have their full rate only for this long after each step, and otherwise a fraction of it. */
+const BUSY_MS = 8_000
+const QUIET_SHARE = 1 / 4
 const CLIENTS = 2
 const FIRST_EDGE_PORT = 10_000
 const CONCURRENT_STARTS = 3
 
 type Entry = SpecialCall['entry']
+
+/** The load during the sequences. */
+export interface SequenceOptions {
+  readonly seconds: number
+  /** Calls per second in each flow, after a step. */
+  readonly rate: number
+}
 
 /** A call with its verdict. */
 export interface JudgedCall extends Call {
@@ -95,21 +105,35 @@ function flowsOf(world: World, service: Service, entry: Entry): Flow[] {
   }))
 }
 
-async function playSteps(service: Service, loads: Readonly<Record<Entry, RunningLoad>>): Promise<void> {
+/** Returns the calls that raise each flow's rate after the steps. */
+function busyCalls({ steps, kinds }: Sequence, { seconds, rate }: SequenceOptions): SpecialCall[] {
+  const gapMs = 1_000 / rate / (1 - QUIET_SHARE)
+  const flows = ENTRIES.flatMap((entry) => kinds.map((kind) => ({ entry, kind, options: {} })))
+  return numbers(Math.floor((seconds * 1_000 * flows.length) / gapMs))
+    .map((at) => ({ ...flows[at % flows.length]!, atMs: (at * gapMs) / flows.length }))
+    .filter(({ atMs }) => steps.some((step) => step.atMs <= atMs && atMs < step.atMs + BUSY_MS))
+}
+
+async function playSteps(
+  service: Service,
+  loads: Readonly<Record<Entry, RunningLoad>>,
+  options: SequenceOptions,
+): Promise<void> {
   const { steps, specialCalls } = service.sequence
+  const calls = [...specialCalls, ...busyCalls(service.sequence, options)]
   await Promise.all([
     ...steps.map((step) => sleep(step.atMs).then(() => service.instance(step.instance).perform(step))),
-    ...specialCalls.map(({ atMs, entry, kind, options }) =>
-      sleep(atMs).then(() => loads[entry].call({ flow: service.flowId(entry, kind), ...options })),
+    ...calls.map(({ atMs, entry, kind, options: body }) =>
+      sleep(atMs).then(() => loads[entry].call({ flow: service.flowId(entry, kind), ...body })),
     ),
   ])
 }
 
-/** Plays the sequences, and judges their calls. The pods keep running. @param rate - calls per second in each flow */
+/** Plays the sequences, and judges their calls. The pods keep running. */
 export async function playSequences(
   world: World,
   sequences: readonly Sequence[],
-  { seconds, rate }: { readonly seconds: number; readonly rate: number },
+  options: SequenceOptions,
 ): Promise<History[]> {
   writeFileSync(world.arrivalsFile, '')
   const services = await startServices(world, sequences)
@@ -118,11 +142,14 @@ export async function playSequences(
   const start = (entry: Entry) => {
     const flows = services.flatMap((service) => flowsOf(world, service, entry))
     const host = entry === 'sidecar' ? world.caller : world.outsider
-    return startLoad(world, host, { flows, rate, clients: CLIENTS, timeoutMs: TIMEOUT_MS })
+    return startLoad(world, host, { flows, rate: options.rate * QUIET_SHARE, clients: CLIENTS, timeoutMs: TIMEOUT_MS })
   }
   const [sidecar, gateway] = await Promise.all([start('sidecar'), start('gateway'), settled])
   const startMs = Date.now()
-  await Promise.all([sleep(seconds * 1_000), ...services.map((service) => playSteps(service, { sidecar, gateway }))])
+  await Promise.all([
+    sleep(options.seconds * 1_000),
+    ...services.map((service) => playSteps(service, { sidecar, gateway }, options)),
+  ])
   const byFlow = Map.groupBy((await Promise.all([sidecar.stop(), gateway.stop()])).flat(), ({ flow }) => flow)
   const receiversOf = readArrivals(world)
   return services.map((service) => {

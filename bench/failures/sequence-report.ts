@@ -1,6 +1,7 @@
 /**
  * Presents the sequences of the benchmark `failures`: each with its verdicts, and all together as results with goals.
  */
+import { loadavg } from 'node:os'
 import { type BenchResult, benchResult } from '../support/result.ts'
 import { EXCUSES, type Verdict, VIOLATIONS } from './oracle.ts'
 import type { History, JudgedCall } from './play-sequences.ts'
@@ -80,6 +81,7 @@ export function sequenceResults(histories: readonly History[]): BenchResult[] {
     result('sequences', histories.length, undefined, 'sequences'),
     result('faults and scale changes', histories.flatMap(({ sequence }) => sequence.steps).length, undefined, 'steps'),
     result('all calls', calls.length),
+    result('load average of the last five minutes', loadavg()[1]!, undefined, 'processes'),
     ...EXCUSES.map((excuse) => result(`excused failures (${excuse})`, count(excuse))),
     ...Object.entries(paths).map(([path, among]) =>
       result(`other failed calls (${path})`, count('failed', among), ZERO),
