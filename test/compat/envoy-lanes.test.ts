@@ -322,6 +322,23 @@ describe('while the server runs', { concurrency: true }, () => {
   })
 })
 
+test('no connection fails while a busy Envoy replaces many lanes', async () => {
+  await intend('crowded', allow('web'), ...Array.from({ length: 120 }, (_, index) => allow(`web${index}`)), deny('*'))
+  const target = await startSidecar('crowded', 'tcp')
+  const options = await optionsOf(target, 'web')
+  await hold(target, 'web')
+  let hasMoved = false
+  const moved = await listen(STREAM_APPLICATIONS.tcp().on('connection', () => (hasMoved = true)))
+  const call = async () => {
+    while (!hasMoved) {
+      const stream = await openStream('tcp', options)
+      await assertEchoes(stream)
+      stream.destroy()
+    }
+  }
+  await Promise.all([...Array.from({ length: 8 }, call), target.moveTo(moved)])
+})
+
 test('after a server restart, a missed deny or narrowed permission ends streams, and a missed allow does not', async () => {
   const paths = (Name: string, ...prefixes: readonly string[]) => ({
     Name,

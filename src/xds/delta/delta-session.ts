@@ -337,10 +337,10 @@ export class DeltaSession {
   #stepRevocation(): boolean {
     const { clock } = this.#dependencies
     const nowMs = clock.nowMs()
-    const { changed, nextMs } = this.#revocation.step(
-      nowMs,
-      this.#stream.isAcked('routes', CONNECTION_REVOCATION_LISTENER),
-    )
+    const hasWarmed = this.#revocation.lanes?.markWarm((name) => this.#stream.isWarming(name))
+    const { changed, nextMs } = hasWarmed
+      ? { changed: 'all', nextMs: undefined }
+      : this.#revocation.step(nowMs, this.#stream.isAcked('routes', CONNECTION_REVOCATION_LISTENER))
     this.#revocationTimer?.cancel()
     this.#revocationTimer = nextMs === undefined ? undefined : clock.after(nextMs - nowMs, () => this.wake())
     if (changed === 'nothing') return false
@@ -511,15 +511,15 @@ export class DeltaSession {
     const isRevoking = () =>
       this.#revocation.lanes?.lanes.some((lane) => lane.record.state === 'revoked' && !lane.isFailing) === true
     const responses = this.#pacer.next(nowMs, isRevoking)
-    const { wakeMs } = this.#stream
-    this.#warmingTimer?.cancel()
-    this.#warmingTimer = wakeMs === undefined ? undefined : clock.after(wakeMs - nowMs, () => this.wake())
     for (const fault of this.#stream.takeFaults()) this.#warn(fault)
     this.#scheduleResend()
     this.#recordTrust()
     const isAcked = this.#recordAcks()
     // Envoy can withhold an ACK for minutes, and only a step without responses sets all timers and closes connections.
     this.#waits = responses.length === 0 && !this.#stepRevocation()
+    const { wakeMs } = this.#stream
+    this.#warmingTimer?.cancel()
+    this.#warmingTimer = wakeMs === undefined ? undefined : clock.after(wakeMs - nowMs, () => this.wake())
     this.#isSteady &&= isAcked && this.#waits && !this.#fallbackRenderer && !this.#stream.hasNacks
     return responses
   }
@@ -527,7 +527,8 @@ export class DeltaSession {
   /** Returns whether Envoy has ACKed everything. */
   #recordAcks(): boolean {
     if (!this.#config) return false
-    const isSettled = () => this.#stream.isSettled && this.#stream.hasEnforcingChildren()
+    const isSettled = () =>
+      this.#stream.isSettled && this.#stream.hasEnforcingChildren() && !this.#revocation.lanes?.isMoving
     const acked = !this.#pacer.hasAckedTrust ? 'nothing' : isSettled() ? 'all' : 'trust'
     this.#presence.update(this.#config, acked, this.#problems.length > 0 || this.#stream.hasNacks)
     return acked === 'all'

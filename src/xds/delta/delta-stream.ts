@@ -212,6 +212,11 @@ export class DeltaStream {
     return !isBusy && this.#subscriptions.get(kind)?.has(name) === true
   }
 
+  /** Whether Envoy cannot use a desired cluster yet. Call this method after next(), and before reading `wakeMs`. */
+  isWarming(cluster: string): boolean {
+    return this.desired !== undefined && this.#holds.isWarming(cluster, this.desired)
+  }
+
   /** Whether a resource that enforces intentions has changed since it was sent. */
   get hasStaleIntentions(): boolean {
     return TRAFFIC_KINDS.some((kind) => {

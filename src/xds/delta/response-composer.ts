@@ -8,6 +8,7 @@
 import { connectorName } from '../caller-ip.ts'
 import type { ResourceKind } from '../resources/kinds.ts'
 import { isAddressTable } from '../resources/outbound/table-chains.ts'
+import { LANE_NAME } from '../revocation/lanes/ledger.ts'
 import { versionSuffixOf } from '../stability/chain-history.ts'
 import type { NackFallbacks } from './fallbacks.ts'
 import type { NackIsolationProbe } from './isolation.ts'
@@ -158,7 +159,8 @@ export class ResponseComposer {
     if (!this.#holds.defersClusters(subscription, ready)) return ready
     if (subscription.isStarting) return []
     const urgent = clustersOfIntentions(all)
-    return ready.filter(({ name }) => urgent.has(name))
+    // A listener may reference a new lane only once that is warm.
+    return ready.filter(({ name }) => urgent.has(name) || LANE_NAME.test(name))
   }
 
   #listenersOrRoutes(

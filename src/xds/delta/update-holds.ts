@@ -127,7 +127,7 @@ export class UpdateHolds {
     if (!isAddressTable(name)) return false
     this.#tablesHeldSinceMs ??= this.#clock.nowMs
     if (this.#clock.isBefore(this.#tablesHeldSinceMs + CDS_ACK_WAIT_MS)) return false
-    return clusters.every((each) => each.startsWith(PODS_CLUSTER_PREFIX) || !this.#isWarming(each, all))
+    return clusters.every((each) => each.startsWith(PODS_CLUSTER_PREFIX) || !this.isWarming(each, all))
   }
 
   /**
@@ -136,13 +136,13 @@ export class UpdateHolds {
    */
   waitsForMembers({ name, clusters: members }: EncodedResource, all: EncodedResources): boolean {
     if (members.length === 0 || !this.#subscriptions.get('clusters')?.has(name)) return false
-    const waits = members.some((member) => this.#isWarming(member, all))
+    const waits = members.some((member) => this.isWarming(member, all))
     this.isHolding ||= waits
     return waits
   }
 
   waitsForClusters({ clusters, extensionConfigs = [], enforces }: EncodedResource, all: EncodedResources): boolean {
-    const isWarming = (name: string) => this.#isWarming(name, all)
+    const isWarming = (name: string) => this.isWarming(name, all)
     const hasWarming = (config: string) => all.extensionConfigs.get(config)?.clusters.some(isWarming)
     if (!this.#mayBeWarming() || !(clusters.some(isWarming) || extensionConfigs.some(hasWarming))) return false
     if (enforces) {
@@ -179,7 +179,7 @@ export class UpdateHolds {
   }
 
   /** Whether a cluster has not been sent yet, or was sent and is still within its warming timeout. */
-  #isWarming(name: string, all: EncodedResources): boolean {
+  isWarming(name: string, all: EncodedResources): boolean {
     const clusters = this.#subscriptions.get('clusters')
     if (!clusters) return false
     const cluster = this.#offers.offered('clusters', clusters, name, all)

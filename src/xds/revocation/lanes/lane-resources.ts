@@ -12,6 +12,7 @@ import { callerMatcher } from './caller-matcher.ts'
 import type { CallerTable } from './caller-table.ts'
 import { OTHERS } from './grants.ts'
 import { hasHeldCheck, withHeldCheck } from './held-checks.ts'
+import { lanesIn } from './interim-routes.ts'
 import type { Lane } from './lane.ts'
 import { LANE_STATS, type LanePort, NAMESPACE_CHECK, removedPortExit } from './lane-port.ts'
 import type { LaneLedger, RoutedPort } from './ledger.ts'
@@ -31,7 +32,7 @@ export function laneResources(
     return laneCluster(lane, current)
   }
   const listening = [
-    ...routed.map(({ port: { name, exit }, routes }) => ({ name, exit, routes })),
+    ...routed.map(({ port: { name, exit }, routes, interim }) => ({ name, exit, routes: interim ?? routes })),
     ...[...ledger.inherited]
       .filter(([name]) => byPort.has(name))
       .map(([name, { hasExit }]) => ({ name, exit: hasExit ? removedPortExit(name) : undefined, routes: NO_CALLERS })),
@@ -66,8 +67,9 @@ function entryOf({ port: { entry, isL7 }, ackedRouting: lanes = '' }: RoutedPort
 }
 
 function selectingListener(name: string, lanes: readonly Lane[], routes: CallerTable<string>): Listener {
+  const selected = lanesIn(routes)
   const chains = lanes
-    .filter(({ record }) => record.state !== 'draining')
+    .filter((lane) => selected.has(lane.name) || (lane.hasChain && lane.record.state !== 'draining'))
     .map((lane) => ({ name: lane.name, filters: [tcpProxyFilter('internal', LANE_STATS, { cluster: lane.name })] }))
   return {
     name,

@@ -7,8 +7,9 @@ import { HttpPermission, Intention, IntentionPermission } from '#codec'
 import { buildIntentionRules, intentionPrecedence, MIGRATION_ALIAS_DESCRIPTION } from '#mesh'
 import { lookUpCaller } from './caller-table.ts'
 import { type Clause, coversGrant } from './grants.ts'
-import { ABANDONED_MS, DRAIN_MS } from './lane.ts'
+import { ABANDONED_MS, DRAIN_MS, MOVE_WAIT_MS } from './lane.ts'
 import { freeSpareLanes, LANE_LIMITS, MAX_FOREIGN_LANES } from './lane-budget.ts'
+import { laneResources } from './lane-resources.ts'
 import { type LaneInputs, LaneLedger, MAX_UNROUTED_LANES } from './ledger.ts'
 
 /**
@@ -192,6 +193,72 @@ for (const [event, steps, expected] of CASES) {
     }
   })
 }
+
+const selectorOf = (ledger: LaneLedger) => laneResources(ledger, new Map()).listeners[0]!
+
+function selectedLaneOf(ledger: LaneLedger, source: string): string | null {
+  const { interim, routes } = ledger.ports.get('port')!
+  return lookUpCaller(interim ?? routes, 'dc1', source)
+}
+
+function warmLedger(first: LaneInputs): LaneLedger {
+  const ledger = new LaneLedger()
+  ledger.update(first)
+  assert.equal(
+    ledger.markWarm(() => false),
+    false,
+  )
+  ledger.step(0, true)
+  return ledger
+}
+
+for (const [event, first, next, caller, denied] of [
+  ['new cluster settings', inputs('+web +job'), inputs('+web +job', { backend: 'b' }), 'web'],
+  ['new cluster settings and a deny', inputs('+web +job'), inputs('+web', { backend: 'b' }), 'web', 'job'],
+  ['an exact allow', inputs('+*'), inputs('+shop_web +*'), 'shop_web'],
+  ['a deny in a shared lane', inputs('+*'), inputs('-shop_job +*'), 'shop_web', 'shop_job'],
+  ['a graceful default-deny', graceful('+*'), graceful('+shop_web -*'), 'shop_web', 'shop_job'],
+  ['narrower permissions', overHttp(inputs('+web')), overHttp(inputs('+web:/a')), 'web'],
+] as const) {
+  test(`after ${event}, an allowed caller keeps its lane until the next one is warm, also across a reconnect`, () => {
+    for (const reconnects of [false, true]) {
+      let ledger = warmLedger(first)
+      const [lane, listener] = [laneOf(ledger, caller), selectorOf(ledger)]
+      if (reconnects) ledger = new LaneLedger(Object.fromEntries(ledger.lanes.map((each) => [each.name, each.version])))
+      for (const nowMs of [5_000, 9_000]) {
+        ledger.update(next)
+        assert.equal(
+          ledger.markWarm(() => true),
+          false,
+        )
+        ledger.step(nowMs, true)
+        assert.equal(selectedLaneOf(ledger, caller), lane)
+        assert.ok(selectorOf(ledger).filter_chains?.some(({ name }) => name === lane))
+        if (denied) assert.equal(selectedLaneOf(ledger, denied), null)
+        else assert.deepEqual(selectorOf(ledger), listener)
+        assert.notEqual(ledger.ports.get('port')?.ackedRouting, ledger.ports.get('port')?.routing)
+      }
+      assert.equal(
+        ledger.markWarm(() => false),
+        true,
+      )
+      ledger.update(next)
+      assert.equal(ledger.isMoving, false)
+      assert.ok(![lane, null].includes(selectedLaneOf(ledger, caller)))
+    }
+  })
+}
+
+test('a shared lane closes while its successor is warming, and again after its last new connection', () => {
+  const ledger = warmLedger(inputs('+*'))
+  const lane = ledger.lanes.find(({ name }) => name === laneOf(ledger, 'shop_web'))!
+  const isFailingAt = (nowMs: number) => ledger.step(nowMs, true) && lane.isFailing
+  ledger.update(inputs('-shop_job +*'))
+  assert.deepEqual([5_000, 5_000 + MOVE_WAIT_MS, 9_000, 12_000].map(isFailingAt), [false, true, true, true])
+  ledger.markWarm(() => false)
+  ledger.update(inputs('-shop_job +*'))
+  assert.deepEqual([13_000, 15_000, 15_000, 17_000].map(isFailingAt), [true, false, false, true])
+})
 
 test('callers beyond the limit share a lane that is still revocable, and old lanes are limited too', () => {
   const rules = Array.from({ length: 300 }, (_, index) => `+s${index}`)
@@ -398,6 +465,7 @@ const namespaces = (prefix: string, length: number) => numbered(prefix, length).
 function play(ledger: LaneLedger, given: LaneInputs, fromMs = 0, untilMs = Infinity): void {
   ledger.update(given)
   for (let nowMs = fromMs; nowMs < untilMs;) {
+    if (ledger.markWarm(() => false)) ledger.update(given)
     const { changed, nextMs = Infinity } = ledger.step(nowMs, true)
     if (changed === 'all') ledger.update(given)
     if (changed === 'nothing') nowMs = nextMs
@@ -491,6 +559,7 @@ test('too many spare lanes close nothing, but are reported until they have gone'
   const ledger = new LaneLedger()
   for (const round of numbered('pr', 10)) ledger.update(registered('+*', ...namespaces(`${round}-`, 50)))
   const lasting = registered('+*', 'shop_*')
+  ledger.markWarm(() => false)
   ledger.update(lasting)
   const open = ledger.lanes.filter(({ record }) => record.state === 'open')
   assert.equal(open.length, 2 + LANE_LIMITS.namespace + freeSpareLanes(LANE_LIMITS.namespace))

@@ -9,6 +9,7 @@ import { REMOVED_CLUSTER_GRACE_MS } from '../retired-clusters.ts'
 import { hasRenamedCallers, remainingNamesOf } from './caller-aliases.ts'
 import { buildCallerTable, type CallerTable } from './caller-table.ts'
 import { digest, type Grants, grantsOf, OTHERS } from './grants.ts'
+import { interimRoutes, lanesIn, reportedRoutes } from './interim-routes.ts'
 import { DRAIN_MS, Lane, type ReviewContext } from './lane.ts'
 import {
   freeSpareLanes,
@@ -60,6 +61,8 @@ export interface RoutedPort {
   grants: Grants
   /** The name of the lane for each caller's new connections. */
   routes: CallerTable<string>
+  /** Takes the place of `routes` while a caller waits in its previous lane for the next one to warm. */
+  interim?: CallerTable<string> | undefined
   /** A hash of the lanes that take new connections, as desired and as Envoy last ACKed them. */
   routing: string
   ackedRouting?: string
@@ -106,6 +109,11 @@ export class LaneLedger {
     return this.#lanes.some(({ record }) => record.state === 'revoked')
   }
 
+  /** Whether a caller waits for its next lane to warm. */
+  get isMoving(): boolean {
+    return this.#ports.values().some(({ interim }) => interim)
+  }
+
   get ports(): ReadonlyMap<string, Readonly<RoutedPort>> {
     return this.#ports
   }
@@ -135,6 +143,7 @@ export class LaneLedger {
     const isSettled = ({ port, routing, ackedRouting, removal }: RoutedPort) =>
       !removal && (!port.isL7 || routing === ackedRouting)
     return (
+      !this.isMoving &&
       [...this.#ports.values()].every(isSettled) &&
       this.#lanes.every((lane) => lane.isAtRest && this.#ports.has(lane.record.port))
     )
@@ -147,7 +156,9 @@ export class LaneLedger {
 
   /** Revokes the lanes of callers that have lost access, and adds lanes for new callers. */
   update(inputs: LaneInputs): void {
+    const isResuming = this.#resumed.length > 0
     this.#resume()
+    const reported = isResuming ? this.#lanes.filter(({ record }) => record.state === 'open') : []
     this.#updatePorts(inputs)
     this.#inherit(inputs)
     this.#revoke(inputs)
@@ -171,10 +182,28 @@ export class LaneLedger {
     const byPort = Map.groupBy(routed.values(), ({ record }) => record.port)
     for (const [name, each] of this.#ports) {
       const lanes = byPort.get(name) ?? []
+      const previous = each.interim ?? each.routes
       route(each, lanes, routed, { ...reviewContextOf(inputs, each.port.service, each.grants), isNew })
-      if (before === 0 || before === this.#lanes.length) each.ackedRouting ??= each.routing
+      const warming = new Set(lanes.filter(({ isWarm }) => !isWarm).map((lane) => lane.name))
+      const inferred = () =>
+        reportedRoutes(
+          reported.filter(({ record }) => record.port === name),
+          each.port.backend,
+        )
+      each.interim =
+        warming.size > 0 ? interimRoutes(isResuming ? inferred() : previous, each.routes, warming) : undefined
+      const selected = each.interim && lanesIn(each.interim)
+      for (const lane of lanes) lane.hasChain ||= selected?.has(lane.name) ?? true
+      if (!each.interim && (before === 0 || before === this.#lanes.length)) each.ackedRouting ??= each.routing
     }
     this.#recordHeirs(inputs)
+  }
+
+  /** Records which lanes Envoy can use. @returns whether the lanes must be rendered again */
+  markWarm(isWarming: (cluster: string) => boolean): boolean {
+    const warmed = this.#lanes.filter(({ isWarm, name }) => !isWarm && !isWarming(name))
+    for (const lane of warmed) lane.isWarm = true
+    return warmed.some(({ record }) => this.#ports.get(record.port)?.interim)
   }
 
   #resume(): void {
@@ -320,17 +349,20 @@ export class LaneLedger {
     let changesAll = false
     let changesRoutes = false
     for (const [name, each] of this.#ports) {
-      changesAll ||= each.port.isL7 && each.ackedRouting !== each.routing
-      each.ackedRouting = each.routing
+      if (!each.interim) {
+        changesAll ||= each.port.isL7 && each.ackedRouting !== each.routing
+        each.ackedRouting = each.routing
+      }
       if (!each.removal) continue
       each.removal.untilMs ??= nowMs + each.removal.keepMs
       if (nowMs < each.removal.untilMs) nextMs = Math.min(nextMs, each.removal.untilMs)
       else changesAll = this.#ports.delete(name)
     }
+    const selected = new Set(this.#ports.values().flatMap(({ interim }) => lanesIn(interim).values()))
     for (const lane of this.#lanes) {
       const [wasFailing, { state }] = [lane.isFailing, lane.record]
       const hasPort = this.#ports.has(lane.record.port) || this.#inherited.has(lane.record.port)
-      nextMs = Math.min(nextMs, lane.step(nowMs, hasPort) ?? Infinity)
+      nextMs = Math.min(nextMs, lane.step(nowMs, hasPort, selected.has(lane.name)) ?? Infinity)
       changesRoutes ||= lane.isFailing !== wasFailing
       changesAll ||= lane.isClosed || lane.record.state !== state
     }
