@@ -3,7 +3,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { CompiledDiscoveryChain, DiscoveryGraphNode, DiscoverySplit } from '#codec'
+import { CompiledDiscoveryChain, DiscoveryGraphNode, DiscoverySplit, DiscoveryTarget } from '#codec'
+import { resolvePeerTarget } from './peer-targets.ts'
 import type { ResolvedTarget } from './types.ts'
 import { findUnreadySplits, withoutUnreadySplits } from './unready-splits.ts'
 
@@ -56,6 +57,19 @@ test('a split keeps its share unless it and all of its failover targets are know
   for (const failover of [READY, serving, { Pending: true }, remote({}), { Gateway: 'remote' as const }])
     assert.equal(weights([70, READY], [30, UNREADY, down, failover]), 'a70 b30')
   assert.equal(weights([70, READY], [30, UNREADY, down]), 'a70 a30')
+})
+
+test('a split in a peer gives its share away if the peer does not export it, or has no healthy instance', () => {
+  const imported = { trustDomain: '', roots: [], sni: '', spiffeIds: [], protocol: 'http', hasRelay: false }
+  const inPeer = (isHealthy?: boolean) => {
+    const found = isHealthy === undefined ? undefined : { ...imported, gateways: [endpoint], isHealthy }
+    return resolvePeerTarget('', DiscoveryTarget.of({ Peer: 'east' }), found, () => [])
+  }
+  assert.equal(weights([70, READY], [30, inPeer(true)]), 'a70 b30')
+  for (const empty of [inPeer(false), inPeer()]) {
+    assert.equal(weights([70, READY], [30, UNREADY, empty]), 'a70 a30')
+    assert.equal(weights([70, TERMINATING], [30, empty]), 'a70 a30')
+  }
 })
 
 test('terminating pods get calls only if no split has a ready instance', () => {

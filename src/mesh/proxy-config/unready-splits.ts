@@ -12,8 +12,10 @@ import { scaleWeights } from './weights.ts'
 /** As in kube-proxy, terminating pods get calls only if nothing else can. */
 const RANKS = { none: 0, terminating: 1, readyOrUnknown: 2 } as const
 
-function rankOf({ Pending, Gateway, Remote, Endpoints }: ResolvedTarget, isHidden: boolean): number {
+function rankOf({ Pending, Gateway, Peer, Remote, Endpoints }: ResolvedTarget, isHidden: boolean): number {
   if (Pending || isHidden) return RANKS.readyOrUnknown
+  // The peer does not export the service, or has no healthy instance of it.
+  if (Peer) return Remote && !Remote.Instances ? RANKS.readyOrUnknown : RANKS.none
   if (Gateway !== 'none') {
     if (Remote?.Instances?.length !== 0) return RANKS.readyOrUnknown
     return Remote.IsDown ? RANKS.none : RANKS.terminating
