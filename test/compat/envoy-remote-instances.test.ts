@@ -226,6 +226,27 @@ test('calls fail back, fail over on 5xx, and return when the other datacenter ha
   await spreads([...direct, ...failingOver], { a: 6, c: 6 })
 })
 
+test('a split that the other datacenter lacks gives its share away, and the check says so', async (context) => {
+  context.after(() => dc1.client.expect('DELETE', '/v1/config/service-splitter/api'))
+  await put(dc1, 'config', { Kind: 'service-defaults', Name: 'canary', Protocol: 'http' })
+  await put(dc1, 'config', { Kind: 'service-resolver', Name: 'canary', Redirect: { Datacenter: 'dc2' } })
+  const split = (Weight: number) => {
+    const Splits = [{ Weight: 100 - Weight }, { Weight, Service: 'canary' }]
+    return put(dc1, 'config', { Kind: 'service-splitter', Name: 'api', Splits })
+  }
+  const haveStatus = (isFailing: boolean) =>
+    eventually(`calls ${isFailing ? 'fail' : 'succeed'}`, async () => {
+      for (const port of [...direct, ...failingOver])
+        for (const result of Object.keys(await tally(port))) assert.equal(instances.has(result), !isFailing, result)
+    })
+  await split(100)
+  await haveStatus(true)
+  await split(90)
+  await haveStatus(false)
+  const { body } = await dc1.client.expect('GET', '/v1/internal/troubleshoot/failover')
+  assert.match(String(body), /its share goes to api in dc1/)
+})
+
 test('no cluster was rejected or waited in vain for its endpoints', async () => {
   for (const envoy of [sidecar, ingress]) {
     assert.deepEqual((await admin(envoy, '/stats')).match(/.*(init_fetch_timeout|update_rejected): [1-9].*/g), null)
