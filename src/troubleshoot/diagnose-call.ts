@@ -17,7 +17,7 @@ import {
   sidecarRegistrationOf,
 } from './diagnose-service.ts'
 import { diagnoseSidecars, doubtAboutSidecars } from './diagnose-sidecar.ts'
-import { diagnoseSplit, type LegDiagnosis } from './diagnose-split.ts'
+import { diagnoseSplit, isKnownToProxies, type LegDiagnosis } from './diagnose-split.ts'
 import { diagnoseMeshGateways, diagnoseTargetHealth, healthyInstancesOf } from './diagnose-target.ts'
 import { diagnoseTraffic } from './diagnose-traffic.ts'
 import { type DialedAddress, dialedAddressesOf } from './dialed-addresses.ts'
@@ -266,7 +266,8 @@ function diagnoseCluster(facts: CallFacts, way: ClusterFacts): LegDiagnosis | un
       : diagnosePeerTarget(status, target, question.source, question.datacenter)
     const fault = hops.find(({ State }) => State === 'broken')
     const health = own && diagnoseTargetHealth(own)
-    const isEmpty = !isHealthy && (!own || ('value' in own.chosen && !own.chosen.isPartial))
+    const isListed = !own || ('value' in own.chosen && !own.chosen.isPartial)
+    const isEmpty = !isHealthy && isListed && isKnownToProxies(facts, target)
     const absence = hops.find(({ Name, State }) => State === 'broken' && ABSENCE_HOPS.includes(Name)) ?? fault
     return { name: describeTarget(target), isHealthy, isEmpty, hops, fault, health, absence }
   })

@@ -2,7 +2,9 @@
  * Combines the diagnoses of the clusters among which a call is split. A splitter's leg that is known to have no healthy
  * instance gives its share to the other legs; a backend of a Gateway API route does not.
  */
-import type { ClusterFacts } from './facts.ts'
+import type { DiscoveryTarget } from '#codec'
+import { routesToInstances } from '#mesh'
+import { type ClusterFacts, fetchedValueOr, type PathFacts } from './facts.ts'
 import { type HopDiagnosis, warningHop } from './hop.ts'
 
 /** The diagnosis of one cluster. */
@@ -12,6 +14,14 @@ export interface LegDiagnosis {
   readonly hops: readonly HopDiagnosis[]
   /** Set if the leg and its failover targets are known to have no healthy instance: the hop that says why. */
   readonly emptiness: HopDiagnosis | undefined
+}
+
+/** Whether proxies learn that a target has no instance. They do not behind Consul's mesh gateways, for example. */
+export function isKnownToProxies({ question, gateways }: PathFacts, target: DiscoveryTarget): boolean {
+  const { Peer, Datacenter, MeshGateway } = target
+  if (Peer !== '' || Datacenter === question.datacenter || MeshGateway.Mode === 'none') return true
+  const theirs = fetchedValueOr(gateways, {})[Datacenter] ?? []
+  return theirs.length === 0 ? MeshGateway.Mode === '' : routesToInstances(theirs)
 }
 
 const sharesOf = (legs: readonly LegDiagnosis[]) => legs.reduce((sum, { way }) => sum + way.share, 0)

@@ -163,7 +163,10 @@ test('a missing backend is named, and is a problem only if calls fail', async (c
   await dc1.finds(new RegExp(`^problem route of api ${missing}$`))
   await dc1.client.expect('DELETE', '/v1/config/service-splitter/api')
   await route('api', { Service: 'canary' })
-  assert.equal(await dc1.findings(), `problem route of api ${missing}`)
+  const unmatched = 'but only the requests that match this route fail'
+  assert.equal(await dc1.findings(), `warning route of api ${missing}, ${unmatched}`)
+  await dc1.call('web', 'canary', 'dc1')
+  await dc1.finds(new RegExp(`^problem route of api ${missing}$`))
   await dc1.failover('canary', { Service: 'api' })
   assert.doesNotMatch(await dc1.findings(), /route of/)
   await dc1.client.expect('DELETE', '/v1/config/service-resolver/canary')
@@ -175,6 +178,15 @@ test('a missing backend is named, and is a problem only if calls fail', async (c
   await dc1.finds(
     /^warning route of web to web \(v2\) in dc1: no instance .* "v2" .*, but no call from dc1 was observed/,
   )
+  await dc1.client.expect('DELETE', '/v1/config/service-resolver/web')
+
+  await dc1.put('config', { Kind: 'service-resolver', Name: 'api', Subsets })
+  await route('api', { ServiceSubset: 'v2' })
+  await dc1.finds(new RegExp(`^warning route of api to api \\(v2\\) in dc1: .*, ${unmatched}$`))
+  await split('api', { Weight: 100, ServiceSubset: 'v2' })
+  await dc1.finds(/^problem route of api to api \(v2\) in dc1: no instance .* "v2"/m)
+  await dc1.put('agent/service/deregister/api', {})
+  await dc1.finds(/^(warning .*: api is not registered in dc1, but api may be scaled to zero\n?)+$/)
 })
 
 test('a trace says where the share of a leg goes, and which share a fault affects', async (context) => {
@@ -256,6 +268,25 @@ test('a standby in another datacenter must be known, reachable and ready, and al
   await dc1.finds(/^problem failover of prepared query [0-9a-f]{8} to dc-3: /m)
   await addQuery({ Name: 'far', Service: { Service: 'db', Failover: { NearestN: 1 } } })
   await dc1.finds(/^problem failover of prepared query far to dc2: the query finds no healthy instance of db in dc2$/m)
+
+  const defaults = (Mode: string) =>
+    dc1.put('config', { Kind: 'proxy-defaults', Name: 'global', Config: { protocol: 'http' }, MeshGateway: { Mode } })
+  await defaults('none')
+  await Promise.all([dc1.register('shop'), dc1.register('canary'), dc2.register('shop')])
+  const Splits = [{ Weight: 70 }, { Weight: 30, Service: 'canary' }]
+  await dc1.put('config', { Kind: 'service-splitter', Name: 'shop', Splits })
+  const lacking = 'split of shop to canary in dc2: canary is not registered in dc2'
+  await dc2.finds(new RegExp(`^warning ${lacking}, but its share goes to shop in dc2$`, 'm'))
+  await eventually('dc1 has all backends', async () => assert.doesNotMatch(await dc1.findings(), /split of shop/))
+  await dc1.call('web', 'shop', 'dc1')
+  await dc1.put('config', { Kind: 'service-resolver', Name: 'canary', Redirect: { Datacenter: 'dc2' } })
+  await dc1.finds(new RegExp(`^warning ${lacking}, but its share goes to shop in dc1$`, 'm'))
+  // No gateway of dc2 routes to instances, so the proxies of dc1 do not learn that the canary is missing.
+  await defaults('local')
+  await dc1.finds(new RegExp(`^problem ${lacking}$`, 'm'))
+  const { Hops } = await dc1.client.get(CALL_DIAGNOSIS_RESOURCE, { query: { source: 'web', destination: 'shop' } })
+  assert.doesNotMatch(Hops.map(({ Text }) => Text).join(), /the share of/)
+  await defaults('none')
 
   const many = Array.from({ length: 100 }, (_, at) => `many${at}`)
   await Promise.all(many.map((name) => dc1.failover(name, { Datacenters: ['dc2'] })))

@@ -6,6 +6,7 @@ import { catalog } from '#endpoints'
 import type { TroubleshootClient } from '../client.ts'
 import { diagnoseIssuerTrust, diagnoseTrust } from '../diagnose-issuer.ts'
 import { diagnoseFailedQuery, diagnoseRegistration, sidecarRegistrationOf } from '../diagnose-service.ts'
+import { isKnownToProxies } from '../diagnose-split.ts'
 import { diagnoseGatewayPath, diagnoseTargetHealth } from '../diagnose-target.ts'
 import { type FetchResult, fetchedValueOr, type GatewaysByDatacenter, type PathFacts } from '../facts.ts'
 import { caRootsOf, gatewaysOf, instancesOf, tunnelFacts } from '../gather-call.ts'
@@ -84,6 +85,10 @@ export class StandbyDiagnoser {
     }
     const unreachable = target.Datacenter !== question.datacenter && (await this.diagnoseServers(target.Datacenter))
     return unreachable ? { ...unreachable, State: 'unknown', Doubt: '' } : (await this.#instances(target)).find(isFault)
+  }
+
+  isKnownToProxies(target: DiscoveryTarget): boolean {
+    return isKnownToProxies(this.#path, target)
   }
 
   /** Returns why a datacenter's servers cannot be queried; undefined if they can. */

@@ -22,14 +22,19 @@ export interface BackendContext {
 
 /** Returns the legs of each route of a chain, except for a route that leads to the service itself. */
 export function routedLegsOf(chain: CompiledDiscoveryChain, datacenter: string) {
-  const routes = chain.Nodes?.[chain.StartNode]?.Routes
-  const starts = new Set(routes?.flatMap((route) => route?.NextNode ?? []) ?? [chain.StartNode])
-  const isItself = ({ Service, ServiceSubset, Datacenter }: DiscoveryTarget) =>
-    foldCase(Service) === foldCase(chain.ServiceName) && ServiceSubset === '' && Datacenter === datacenter
-  return [...starts]
-    .map((start) => clustersFrom(chain, start).map(({ targets }) => targets))
-    .filter((legs) => !legs.every(([first]) => first && isItself(first)))
+  const starts = chain.Nodes?.[chain.StartNode]?.Routes?.flatMap((route) => route?.NextNode ?? []) ?? [chain.StartNode]
+  const isItself = (target: DiscoveryTarget) => isOwn(chain, target, datacenter) && target.ServiceSubset === ''
+  return [...new Set(starts)]
+    .map((start) => ({
+      isDefault: start === starts.at(-1),
+      legs: clustersFrom(chain, start).map(({ targets }) => targets),
+    }))
+    .filter(({ legs }) => !legs.every(([first]) => first && isItself(first)))
 }
+
+/** Whether a target is the chain's own service in this datacenter, or a subset of it. */
+const isOwn = (chain: CompiledDiscoveryChain, { Service, Datacenter }: DiscoveryTarget, datacenter: string) =>
+  foldCase(Service) === foldCase(chain.ServiceName) && Datacenter === datacenter
 
 /** Returns the backends of a chain that have no healthy instance, or that could not be checked. */
 export async function diagnoseBackends(
@@ -38,22 +43,38 @@ export async function diagnoseBackends(
 ): Promise<readonly FailoverTargetDiagnosis[]> {
   const { datacenter, calls, locations } = context
   const routes = routedLegsOf(chain, datacenter)
-  const ends = [DiscoveryTarget.of({ Service: chain.ServiceName, Datacenter: datacenter }), ...routes.flat(2)]
+  const own = DiscoveryTarget.of({ Service: chain.ServiceName, Datacenter: datacenter })
+  const ends = [own, ...routes.flatMap(({ legs }) => legs.flat())]
   const callers = calls.callersOf(ends)
   const isHere = ({ Service }: DiscoveryTarget) => locations?.get(foldCase(Service))?.Datacenters?.includes(datacenter)
   // The federation's entries include those of services that only other clusters run.
   if (locations && callers.names.length === 0 && !ends.some(isHere)) return []
   const isUnused = callers.names.length === 0 && callers.gap === ''
+  const unused = isUnused ? `no call from ${datacenter} was observed in the last hour` : ''
   const found: FailoverTargetDiagnosis[] = []
   for (const route of routes) {
     const legs = []
-    for (const targets of route)
-      legs.push({ name: describeTarget(targets[0]!), fault: await faultOf(targets, context) })
+    for (const targets of route.legs)
+      legs.push({ targets, name: describeTarget(targets[0]!), fault: await faultOf(targets, context) })
     const heir = legs.find(({ fault }) => !fault) ?? legs.find(({ fault }) => fault?.State === 'unknown')
-    const unused = isUnused ? `no call from ${datacenter} was observed in the last hour` : ''
-    const doubt = heir ? `its share ${heir.fault ? 'may go' : 'goes'} to ${heir.name}` : unused
+    const shifted = heir && `its share ${heir.fault ? 'may go' : 'goes'} to ${heir.name}`
+    // Without any instance, the service's calls would fail without the entry too.
+    const isIdle = legs.some(
+      ({ targets, fault }) =>
+        isOwn(chain, targets[0]!, datacenter) && fault?.State === 'broken' && fault.Name === 'registration',
+    )
+    // A route by header often outlives its canary. The traffic shows services, but neither subsets nor routes.
+    const others = route.legs.flat().filter((target) => !isOwn(chain, target, datacenter))
+    const isUnmatched = !route.isDefault && calls.callersOf(others).names.length === 0
+    const doubt =
+      unused ||
+      (isIdle ? `${chain.ServiceName} may be scaled to zero` : '') ||
+      (isUnmatched ? 'only the requests that match this route fail' : '')
     const Subject = `${legs.length > 1 ? 'split' : 'route'} of ${chain.ServiceName}`
-    for (const { name, fault } of legs) if (fault) found.push({ Subject, Target: name, Hop: doubted(fault, doubt) })
+    for (const { targets, name, fault } of legs) {
+      const gives = targets.every((target) => context.diagnoser.isKnownToProxies(target))
+      if (fault) found.push({ Subject, Target: name, Hop: doubted(fault, (gives && shifted) || doubt) })
+    }
   }
   return found
 }
