@@ -234,15 +234,13 @@ test('a split that the other datacenter lacks gives its share away, and the chec
     const Splits = [{ Weight: 100 - Weight }, { Weight, Service: 'canary' }]
     return put(dc1, 'config', { Kind: 'service-splitter', Name: 'api', Splits })
   }
-  const haveStatus = (isFailing: boolean) =>
-    eventually(`calls ${isFailing ? 'fail' : 'succeed'}`, async () => {
-      for (const port of [...direct, ...failingOver])
-        for (const result of Object.keys(await tally(port))) assert.equal(instances.has(result), !isFailing, result)
-    })
+  const ports = [...direct, ...failingOver]
   await split(100)
-  await haveStatus(true)
+  await Promise.all(ports.map((port) => eventually('calls fail', async () => assert.match(await call(port), /^503/))))
   await split(90)
-  await haveStatus(false)
+  await eventually('calls succeed', async () => {
+    for (const port of ports) for (let sent = 0; sent < 12; sent++) assert.ok(instances.has(await call(port)))
+  })
   const { body } = await dc1.client.expect('GET', '/v1/internal/troubleshoot/failover')
   assert.match(String(body), /its share goes to api in dc1/)
 })
