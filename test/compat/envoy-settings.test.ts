@@ -12,6 +12,7 @@ import { text } from 'node:stream/consumers'
 import { after, before, test } from 'node:test'
 import { setTimeout as delay } from 'node:timers/promises'
 import { findFreePorts } from '#local'
+import { REFUSED_HEADER } from '#mesh'
 import type { Datacenter } from '../support/datacenter.ts'
 import { type Envoy, OLD_ENVOY, startEnvoy } from '../support/envoy.ts'
 import { identityOf } from '../support/envoy-service.ts'
@@ -216,27 +217,46 @@ test('a 429 says when the bucket that rejected the request has a token again', a
   await answers(/^200 /)
 })
 
-test('a route retries a rejected request if it lists `envoy-ratelimited` or the status', async () => {
-  const RateLimits = { InstanceLevel: { RequestsPerSecond: 1 } }
-  await write({ Kind: 'service-defaults', Name: 'api', Protocol: 'http', RateLimits })
+test('a route retries a rejected request only if it lists `envoy-ratelimited` or the status', async () => {
   const rejections = async () => {
     const { body } = await api.admin.request('GET', '/stats?filter=http_local_rate_limit.enforced')
     return Number(/: (\d+)/.exec(String(body))?.[1])
   }
-  const policies = [{ RetryOn: ['envoy-ratelimited'] }, { RetryOnStatusCodes: [429] }]
-  for (const [index, policy] of policies.entries()) {
-    const NumRetries = index + 1
+  const retrying = async (policy: object, NumRetries: number, attempts = NumRetries + 1) => {
     await write({ Kind: 'service-router', Name: 'api', Routes: [{ Destination: { ...policy, NumRetries } }] })
-    await eventually(`a call is retried with ${JSON.stringify(policy)}`, async () => {
+    await eventually(`a call has ${attempts} attempts with ${JSON.stringify(policy)}`, async () => {
       await ask()
       const earlier = await rejections()
       assert.match(await ask(), /^429 /)
-      assert.equal((await rejections()) - earlier, NumRetries + 1)
+      assert.equal((await rejections()) - earlier, attempts)
     })
   }
-  await datacenter.client.expect('DELETE', '/v1/config/service-router/api')
+  const RateLimits = { InstanceLevel: { RequestsPerSecond: 1 } }
+  await write({ Kind: 'service-defaults', Name: 'api', Protocol: 'http', RateLimits })
+  await retrying({ RetryOnStatusCodes: [429] }, 2)
+  await retrying({ RetryOn: ['reset'] }, 2, 1)
+  await retrying({ RetryOn: ['envoy-ratelimited'] }, 1)
+  await extend({ Name: 'builtin/http/localratelimit', Arguments: { MaxTokens: 1, TokensPerFill: 1, FillInterval: 60 } })
+  await eventually('the extension rejects calls', async () => {
+    const [response] = await once(request({ host: LOOPBACK, port: upstream, agent: false }).end(), 'response')
+    assert.equal(response.resume().headers['retry-after'], '60')
+    assert.equal(response.headers[REFUSED_HEADER], undefined)
+  })
+  await retrying({ RetryOn: ['envoy-ratelimited'] }, 2)
   await extend()
   await answers(/^200 /)
+
+  // An application that passes on a dependency's rejection has processed the request.
+  let received = 0
+  application.prependOnceListener('request', (_, answer) => {
+    answer.statusCode = 429
+    answer.setHeader(REFUSED_HEADER, '0429')
+  })
+  const count = () => received++
+  application.on('request', count)
+  assert.deepEqual([await ask(), received], ['429 from api', 1])
+  application.off('request', count)
+  await datacenter.client.expect('DELETE', '/v1/config/service-router/api')
 })
 
 /** An escape-hatch listener that forwards all requests to the application, without authorization. */

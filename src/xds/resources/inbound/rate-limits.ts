@@ -3,7 +3,7 @@
  * address. Excess requests get status 429 and the time to retry. The limits are in the route tables, so that an edit
  * changes no listener.
  */
-import { isKeyedRateLimit, type RateLimit, rateLimitPathRegex, type TokenRate } from '#mesh'
+import { isKeyedRateLimit, type RateLimit, REFUSED_HEADER, rateLimitPathRegex, type TokenRate } from '#mesh'
 import { type AnyMessage, packAny } from '../../messages.ts'
 import { typedStruct } from '../authorization/issuer-rbac.ts'
 import type { HttpFilter, Route, RouteConfiguration } from '../kinds.ts'
@@ -15,10 +15,11 @@ import { msToProtoDuration } from '../values.ts'
 export const RATE_LIMIT_FILTER_NAME = 'instance_rate_limits'
 const STAT_PREFIX = 'local_ratelimit'
 /**
- * Marks a rejection for the retry condition `envoy-ratelimited`. Envoy's own `x-envoy-ratelimited` would stop the retries
- * of the routes that list status 429 instead.
+ * The value of the refusal header for the retry condition `envoy-ratelimited`. No application can write or pass on that
+ * header. Other routes read the value as a withdrawn mark, and no count of bytes or attempts has a leading zero.
+ * Envoy's own `x-envoy-ratelimited` would stop the retries of the routes that list status 429.
  */
-export const RATE_LIMITED_HEADER = 'x-hanse-rate-limited'
+export const RATE_LIMITED_MARK = '0429'
 
 /** A token bucket. */
 export interface TokenBucketSettings {
@@ -40,12 +41,14 @@ export interface TokenBucketSettings {
  * @param format - turns a value into a format string. Envoy omits a header whose value is empty.
  */
 export const retryHeaders = (seconds: number, format = (value: string) => value) =>
-  Object.entries({ 'retry-after': seconds, 'grpc-retry-pushback-ms': seconds * 1_000, [RATE_LIMITED_HEADER]: 1 }).map(
-    ([key, value]) => ({
-      header: { key, value: format(String(value)) },
-      append_action: 'OVERWRITE_IF_EXISTS_OR_ADD' as const,
-    }),
-  )
+  Object.entries({
+    'retry-after': seconds,
+    'grpc-retry-pushback-ms': seconds * 1_000,
+    [REFUSED_HEADER]: RATE_LIMITED_MARK,
+  }).map(([key, value]) => ({
+    header: { key, value: format(String(value)) },
+    append_action: 'OVERWRITE_IF_EXISTS_OR_ADD' as const,
+  }))
 
 /** The filter's configuration, for a whole listener or for a route. */
 export function localRateLimitConfig({

@@ -4,7 +4,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { ALREADY_SENT, DEFAULT_RETRY, FAILOVER_RETRY, REFUSED_HEADER } from '#mesh'
 import type { HopSettings } from '../hops.ts'
-import { RATE_LIMITED_HEADER } from '../inbound/rate-limits.ts'
+import { RATE_LIMITED_MARK } from '../inbound/rate-limits.ts'
 import type { Route, RouteConfiguration } from '../kinds.ts'
 import { renderForwarding } from './routes.ts'
 
@@ -19,7 +19,7 @@ const SAFE_RETRY = { retry_on: 'reset', num_retries: 1, retriable_request_header
 export const DEFAULT_POLICIES = [DEFAULT_RETRY, FAILOVER_RETRY].map((retry) => renderForwarding({ retry }).retry_policy)
 /** An absent header does not match an inverted range either. */
 const REFUSED = [{ name: REFUSED_HEADER, range_match: ALREADY_SENT, invert_match: true }]
-const RATE_LIMITED = { name: RATE_LIMITED_HEADER, present_match: true }
+const RATE_LIMITED = { name: REFUSED_HEADER, string_match: { exact: RATE_LIMITED_MARK } }
 /** The conditions that {@link withRefusalRetries} appends to `retry_on`. */
 export const REFUSAL_CONDITIONS = 'refused-stream,retriable-headers'
 
