@@ -24,7 +24,20 @@ import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
 
 const Address = '127.0.0.1'
-const SERVICES = ['crashing', 'streams', 'sticky', 'local', 'spare', 'slow', 'native', 'opaque', 'mixed'] as const
+const SERVICES = [
+  'crashing',
+  'streams',
+  'sticky',
+  'local',
+  'spare',
+  'slow',
+  'turns',
+  'home',
+  'away',
+  'native',
+  'opaque',
+  'mixed',
+] as const
 type Service = (typeof SERVICES)[number]
 /** Longer than the kernel waits for a silent instance, and shorter than the connect timeout. */
 const HANDSHAKE_DELAY_MS = 3_500
@@ -113,6 +126,7 @@ before(async () => {
   await write('service-resolver', 'streams', { LoadBalancer: { Policy: 'round_robin' } })
   await write('service-resolver', 'local', { Failover: { '*': { Service: 'spare' } } })
   await write('service-resolver', 'mixed', { Failover: { '*': { Service: 'native' } } })
+  await write('service-resolver', 'home', { Failover: { '*': { Service: 'away' } } })
   const startCaller = async (id: string, own: number, ports: typeof upstreams, options = {}) => {
     for (const name of SERVICES) ports.set(name, free.pop()!)
     const Upstreams = [...ports].map(([DestinationName, LocalBindPort]) => ({
@@ -265,6 +279,46 @@ describe('failing applications', { concurrency: true }, () => {
     )
     await Promise.all(apps.map((app) => once(app.close(), 'close')))
     assert.deepEqual(await distinct(20, () => call('local', '/', 'POST')), ['200 spare'])
+  })
+
+  /** Starts instances, and returns a function that leaves only the given applications listening. */
+  async function restartable(instances: readonly (readonly [Service, string])[]) {
+    const apps = new Map(instances.map(([, id]) => [id, application(id)]))
+    await Promise.all(instances.map(([service, id]) => startInstance(service, id, apps.get(id)!)))
+    const ports = new Map([...apps].map(([id, app]) => [id, (app.address() as AddressInfo).port]))
+    return async (...running: readonly string[]) => {
+      for (const [id, app] of apps) {
+        if (app.listening && !running.includes(id)) await once(app.close(), 'close')
+        if (!app.listening && running.includes(id)) await once(app.listen(ports.get(id), Address), 'listening')
+      }
+    }
+  }
+
+  test('a request reaches an instance that is still ejected when the others stop', async () => {
+    const ids = ['turns-a', 'turns-b', 'turns-c']
+    const runOnly = await restartable(ids.map((id) => ['turns', id]))
+    await reaches('turns', ids)
+    await runOnly('turns-b', 'turns-c')
+    await reaches('turns', ['turns-b', 'turns-c'])
+    for (const id of ids) {
+      await runOnly(id)
+      assert.deepEqual(await distinct(12, () => call('turns', '/', 'POST')), [`200 ${id}`])
+    }
+  })
+
+  test('a request reaches a failover target that is still ejected when the local instance stops', async () => {
+    const runOnly = await restartable([
+      ['home', 'home'],
+      ['away', 'away'],
+    ])
+    await reaches('away', ['away'])
+    await reaches('home', ['home'])
+    await runOnly()
+    await distinct(5, () => call('home', '/', 'POST'))
+    for (const id of ['away', 'home']) {
+      await runOnly(id)
+      assert.deepEqual(await distinct(12, () => call('home', '/', 'POST')), [`200 ${id}`])
+    }
   })
 
   test('instances whose TLS handshakes are all slow still answer', async () => {

@@ -213,7 +213,7 @@ const ranked = (assignment: LoadAssignment, { Tiers }: ResolvedTarget): LoadAssi
 const endpointsCache = new ObjectIdentityMemo<readonly LoadAssignment[]>()
 
 /** Returns the endpoints of one cluster. Memoized, so that all proxies with the cluster share the same objects. */
-export const clusterEndpoints = (cluster: ResolvedCluster, _?: ClusterUse): readonly LoadAssignment[] =>
+export const clusterEndpoints = (cluster: ResolvedCluster): readonly LoadAssignment[] =>
   assignmentsOf(asListed(cluster))
 
 const assignmentsOf = (cluster: ResolvedCluster): readonly LoadAssignment[] =>
