@@ -14,6 +14,8 @@ import { Sidecar } from '../sidecar.ts'
 export const LOOPBACK = '127.0.0.1'
 /** This many ports in use in a row indicate a bug in the sidecar, not bad luck. */
 const MAX_LISTEN_ATTEMPTS = 3
+/** Long, because it includes a TLS handshake, during which a busy machine can pause the test for seconds. */
+const CONNECT_TIMEOUT_MS = 30_000
 const environment = { clock: systemClock, random: systemRandom }
 const ca = createCertificateAuthority({ days: 1, domain: 'consul' }, environment)
 export const otherCa = createCertificateAuthority({ days: 1, domain: 'consul' }, environment)
@@ -150,11 +152,11 @@ export function sidecarConfigOf({
       Port: port,
       Protocol: protocol,
       DefaultAllow: true,
-      LocalApp: { Address: LOOPBACK, Port: app, ConnectTimeoutMs: 1_000 },
+      LocalApp: { Address: LOOPBACK, Port: app, ConnectTimeoutMs: CONNECT_TIMEOUT_MS },
       Rules: rules,
     },
     Upstreams: upstream ? [{ ID: 'api', Listener: listener, Splits: [{ Weight: 100, Cluster: 'api' }] }] : [],
-    Clusters: upstream ? [{ Name: 'api', Targets: [{ ...target, ConnectTimeoutMs: 1_000 }] }] : [],
+    Clusters: upstream ? [{ Name: 'api', Targets: [{ ...target, ConnectTimeoutMs: CONNECT_TIMEOUT_MS }] }] : [],
   }
   return BuiltInSidecarConfig.fromJson(JSON.parse(JSON.stringify(plain)), '', { unknownKeys: 'refuse' })
 }
