@@ -5,7 +5,8 @@ import assert from 'node:assert/strict'
 import { globSync, readFileSync } from 'node:fs'
 import { basename } from 'node:path'
 import { test } from 'node:test'
-import { resolveEnvoyFeatures } from '#mesh'
+import { CompiledDiscoveryChain } from '#codec'
+import { type ResolvedTarget, type ResolvedUpstream, resolveEnvoyFeatures } from '#mesh'
 import { EnvoyMessageCodec } from '../messages.ts'
 import { renderResources } from '../pipeline.ts'
 import { isHarmlessChange } from '../stability/harmless-changes.ts'
@@ -14,6 +15,7 @@ import { buildCluster } from './cluster.ts'
 import { withServerSettings } from './hop-clusters.ts'
 import { HOP_TAG, NO_CIRCUIT_BREAKERS } from './hops.ts'
 import type { ProxyResources } from './kinds.ts'
+import { connectionRenewal } from './outbound/remote-instances.ts'
 
 const sources = globSync('src/xds/**/*.ts')
   .filter((path) => !/\.test\.ts$|\/(testing|definitions)\//.test(path))
@@ -138,6 +140,18 @@ test('no timer of an HTTP/2 connection through a local mesh gateway is short eno
       assert.match(JSON.stringify(cluster), /"connection_keepalive":\{[^}]*"timeout":"300s"/)
     }
   }
+})
+
+test('an HTTP/2 connection through mesh gateways has a short age, unless old ones could use up MaxConnections', () => {
+  const ageOf = (Protocol: string, Remote?: object, MaxConnections = 0) => {
+    const upstream = { Protocol, Chain: CompiledDiscoveryChain.of({}), Limits: { MaxConnections } } as ResolvedUpstream
+    const { http } = connectionRenewal({ Remote } as ResolvedTarget, upstream)
+    return http?.common_http_protocol_options?.max_connection_duration
+  }
+  for (const IsPooled of [true, false]) assert.equal(ageOf('grpc', { IsPooled }), '8s')
+  assert.equal(ageOf('http', { IsPooled: true }), '10s')
+  assert.equal(ageOf('grpc', { IsPooled: true }, 1), undefined)
+  assert.equal(ageOf('grpc'), undefined)
 })
 
 test("gateways apply Consul's keepalive keys within the kernel's limits", () => {
