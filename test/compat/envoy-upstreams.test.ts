@@ -31,6 +31,7 @@ const OTHERS = [
   'legacy',
   'rolling',
   'cut',
+  'stream',
 ] as const
 const HOPS = ['explicit', 'transparent', 'ingress', 'gateway'] as const
 type Entry = (typeof HOPS)[number] | (typeof OTHERS)[number] | 'twin'
@@ -128,6 +129,7 @@ before(async () => {
   await write('proxy-defaults', 'global', { Config: { protocol: 'http' }, AccessLogs })
   for (const id of ['api-v1-a', 'api-v1-b', 'api-v2-a', 'api-v2-b']) await startInstance('api', id)
   await startInstance('spare', 'spare')
+  await write('service-defaults', 'stream', { Protocol: 'tcp' })
   const Services = [{ Name: 'api', Hosts: ['api.test'] }]
   await write('ingress-gateway', 'ingress', { Listeners: [{ Port: ports.get('ingress'), Protocol: 'http', Services }] })
   await write('api-gateway', 'gateway', { Listeners: [{ Name: 'http', Port: ports.get('gateway'), Protocol: 'http' }] })
@@ -563,6 +565,16 @@ test('if every ready instance is ejected, they all get calls, and an unready one
   await responders('tuned', 12, '/bug')
   assert.deepEqual(await responders('tuned', 12), ['200 tuned-a', '200 tuned-b'])
   assert.equal((await distinctClusters()).match(/^tuned.*outlier_check/gm)?.length, 2)
+})
+
+test('TCP connections reach the only instance that is left, while the others still count as ready', async () => {
+  const stopped = ['b', 'c', 'd', 'e', 'f']
+  await startInstances('stream', 'a', ...stopped)
+  for (const id of stopped) stopInstance(`stream-${id}`)
+  // An early connection may spend its attempts on ejecting instances.
+  await eventually('every connection succeeds', async () =>
+    assert.deepEqual(await responders('stream', 12), ['200 stream-a']),
+  )
 })
 
 test('no request fails while a rolling restart replaces the cluster', async () => {

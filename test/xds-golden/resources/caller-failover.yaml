@@ -3,7 +3,7 @@
 
 effects: []
 Cluster c225dc1c~shop_db.default.dc2.internal.ID.consul:
-  xds: {version: 57b760a0a7d0, bytes: 543f6dc643e6}
+  xds: {version: f81ef45829a3, bytes: 939f4aa018ae}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -34,11 +34,11 @@ Cluster c225dc1c~shop_db.default.dc2.internal.ID.consul:
       sni: shop_db.default.dc2.internal.ID.consul
       max_session_keys: 32
       "@type": UpstreamTlsContext
-  common_lb_config: {healthy_panic_threshold.value: 33, update_merge_window: 0s}
+  common_lb_config: {healthy_panic_threshold.value: 1, update_merge_window: 0s}
   alt_stat_name: c225dc1c~shop_db.default.dc2.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster failover-target~00~shop_db.default.dc1.internal.ID.consul:
-  xds: {version: 2ecad625cacc, bytes: 9adf99e24656}
+  xds: {version: 48cc75935981, bytes: c0b746e48c4c}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -56,11 +56,11 @@ Cluster failover-target~00~shop_db.default.dc1.internal.ID.consul:
       sni: shop_db.default.dc1.internal.ID.consul
       max_session_keys: 32
       "@type": UpstreamTlsContext
-  common_lb_config: {healthy_panic_threshold.value: 33, update_merge_window: 0s}
+  common_lb_config: {healthy_panic_threshold.value: 1, update_merge_window: 0s}
   alt_stat_name: failover-target~00~shop_db.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster failover-target~01~shop_db.default.dc1.internal.ID.consul:
-  xds: {version: e2c1943b3bdc, bytes: 3452a5d0789e}
+  xds: {version: 6563c5a1ab01, bytes: cd50a3ccfb7c}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -83,11 +83,11 @@ Cluster failover-target~01~shop_db.default.dc1.internal.ID.consul:
       sni: shop_db.default.dc2.internal.ID.consul
       max_session_keys: 32
       "@type": UpstreamTlsContext
-  common_lb_config: {healthy_panic_threshold.value: 33, update_merge_window: 0s}
+  common_lb_config: {healthy_panic_threshold.value: 1, update_merge_window: 0s}
   alt_stat_name: failover-target~01~shop_db.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster failover-target~0~shop_db.default.dc1.internal.ID.consul:
-  xds: {version: 0bd451b4be72, bytes: 6debd5c36996}
+  xds: {version: 29737ed996eb, bytes: e8d10478d979}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -115,11 +115,11 @@ Cluster failover-target~0~shop_db.default.dc1.internal.ID.consul:
       sni: shop_db.default.dc1.internal.ID.consul
       max_session_keys: 32
       "@type": UpstreamTlsContext
-  common_lb_config: {healthy_panic_threshold.value: 33, update_merge_window: 0s}
+  common_lb_config: {healthy_panic_threshold.value: 1, update_merge_window: 0s}
   alt_stat_name: failover-target~0~shop_db.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster failover-target~1~shop_db.default.dc1.internal.ID.consul:
-  xds: {version: b89a72163f15, bytes: 4b0356ff75aa}
+  xds: {version: 7f09e559274f, bytes: 6ff93ead6d64}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -152,11 +152,11 @@ Cluster failover-target~1~shop_db.default.dc1.internal.ID.consul:
       sni: shop_db.default.dc2.internal.ID.consul
       max_session_keys: 32
       "@type": UpstreamTlsContext
-  common_lb_config: {healthy_panic_threshold.value: 33, update_merge_window: 0s}
+  common_lb_config: {healthy_panic_threshold.value: 1, update_merge_window: 0s}
   alt_stat_name: failover-target~1~shop_db.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster pod_db-0_c225dc1c~shop_db.default.dc2.internal.ID.consul:
-  xds: {version: aeece8b608ce, bytes: e6713808d134}
+  xds: {version: eda639f1c634, bytes: 1f49cd0c9530}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -187,7 +187,7 @@ Cluster pod_db-0_c225dc1c~shop_db.default.dc2.internal.ID.consul:
       sni: db-0.pod.shop_db.default.dc2.internal.ID.consul
       max_session_keys: 32
       "@type": UpstreamTlsContext
-  common_lb_config: {healthy_panic_threshold.value: 33, update_merge_window: 0s}
+  common_lb_config: {healthy_panic_threshold.value: 1, update_merge_window: 0s}
   alt_stat_name: pod_db-0_c225dc1c~shop_db.default.dc2.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster shop_db.default.dc1.internal.ID.consul:

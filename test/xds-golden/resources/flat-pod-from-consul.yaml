@@ -6,7 +6,7 @@ Cluster api.default.dc1.internal.ID.consul:
   xds: {version: 37a47950eab4, bytes: 2b836afa50ac}
   same: type eds_cluster_config connect_timeout circuit_breakers outlier_detection transport_socket common_lb_config alt_stat_name upstream_connection_options typed_extension_protocol_options
 Cluster db.default.dc1.internal.ID.consul:
-  xds: {version: 85580a40586e, bytes: 3a41becbc817}
+  xds: {version: cb6c8b47bd46, bytes: 27c6ed011348}
   same: type eds_cluster_config connect_timeout circuit_breakers outlier_detection transport_socket common_lb_config alt_stat_name upstream_connection_options
 Cluster held_checks: absent
 Cluster lane:1:dc1/*:db: absent
@@ -55,7 +55,7 @@ Cluster pods_20000~web.default.dc1.internal.ID.consul:
 Cluster refused_addresses: absent
 Cluster restored_addresses: absent
 Cluster web.default.dc1.internal.ID.consul:
-  xds: {version: f525447af437, bytes: b713016c8c97}
+  xds: {version: 36e3aa8a1d47, bytes: 8339b3823849}
   same: type eds_cluster_config connect_timeout circuit_breakers outlier_detection transport_socket common_lb_config alt_stat_name upstream_connection_options
 ClusterLoadAssignment refused_addresses: absent
 ClusterLoadAssignment restored_addresses: absent

@@ -24,7 +24,7 @@ Cluster api.default.dc1.internal.ID.consul:
       max_session_keys: 32
       "@type": UpstreamTlsContext
 Cluster db.default.dc1.internal.ID.consul:
-  xds: {version: b5a3cba7b052, bytes: 466f4f0b292f}
+  xds: {version: bd3b25ee2449, bytes: 938e3b0e9a91}
   same: type eds_cluster_config connect_timeout circuit_breakers outlier_detection upstream_bind_config common_lb_config alt_stat_name upstream_connection_options
   transport_socket:
     name: tls
@@ -322,7 +322,7 @@ Cluster pods_20000~web.default.dc1.internal.ID.consul:
       max_session_keys: 32
       "@type": UpstreamTlsContext
 Cluster web.default.dc1.internal.ID.consul:
-  xds: {version: dd8e3cacc23e, bytes: bfba42dfe794}
+  xds: {version: 68632a224ee3, bytes: edd99faa424a}
   same: type eds_cluster_config connect_timeout circuit_breakers outlier_detection upstream_bind_config common_lb_config alt_stat_name upstream_connection_options
   transport_socket:
     name: tls

@@ -36,7 +36,7 @@ Cluster api.default.dc1.internal.ID.consul:
       enable_trailers: true
     "@type": HttpProtocolOptions
 Cluster db.default.dc1.internal.ID.consul:
-  xds: {version: 2158fa93971b, bytes: 266023ade08d}
+  xds: {version: fbfdbd831f06, bytes: 48f2593e0dfe}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -60,7 +60,7 @@ Cluster db.default.dc1.internal.ID.consul:
       sni: db.default.dc1.internal.ID.consul
       max_session_keys: 32
       "@type": UpstreamTlsContext
-  common_lb_config: {healthy_panic_threshold.value: 33, update_merge_window: 0s}
+  common_lb_config: {healthy_panic_threshold.value: 1, update_merge_window: 0s}
   alt_stat_name: db.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster held_checks:
@@ -298,7 +298,7 @@ Cluster restored_addresses:
   upstream_bind_config.socket_options: [{level: "1", name: "12", int_value: "3"}]
   ignore_health_on_host_removal: true
 Cluster web.default.dc1.internal.ID.consul:
-  xds: {version: fb5cadc483b8, bytes: cb24710e56f4}
+  xds: {version: 676a8e02e7ab, bytes: 69416828c284}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -322,7 +322,7 @@ Cluster web.default.dc1.internal.ID.consul:
       sni: web.default.dc1.internal.ID.consul
       max_session_keys: 32
       "@type": UpstreamTlsContext
-  common_lb_config: {healthy_panic_threshold.value: 33, update_merge_window: 0s}
+  common_lb_config: {healthy_panic_threshold.value: 1, update_merge_window: 0s}
   alt_stat_name: web.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 ClusterLoadAssignment api.default.dc1.internal.ID.consul:

@@ -2,24 +2,24 @@
 # "same" refers to the lane above. Written by `npm run xds:golden`.
 
 Cluster a1.server.dc1.consul:
-  xds: {version: a2646bb44fca, bytes: 43af10956cad}
+  xds: {version: ad1808f6563d, bytes: 33a06cea8b24}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
   outlier_detection.max_ejection_percent: 100
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
-  common_lb_config: {healthy_panic_threshold.value: 33, update_merge_window: 0s}
+  common_lb_config: {healthy_panic_threshold.value: 1, update_merge_window: 0s}
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster api-0.pod.shop_api.default.dc1.internal.ID.consul:
-  xds: {version: 366a3826f11f, bytes: 4bc6842e94c6}
+  xds: {version: a886f58247e4, bytes: acad7131fd2c}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
   outlier_detection.max_ejection_percent: 100
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
-  common_lb_config: {healthy_panic_threshold.value: 33, update_merge_window: 0s}
+  common_lb_config: {healthy_panic_threshold.value: 1, update_merge_window: 0s}
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster dc2.internal.ID.consul:
   xds: {version: bf0c1e2aeb08, bytes: 2a53ca267eb5}
@@ -32,14 +32,14 @@ Cluster dc2.internal.ID.consul:
   common_lb_config.update_merge_window: 0s
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 5, keepalive_time: 3, keepalive_interval: 1}
 Cluster http.port.api-0.pod.shop_api.default.dc1.internal.ID.consul:
-  xds: {version: 28724afee62f, bytes: e2641c05ceeb}
+  xds: {version: 742109a5a454, bytes: 8265c628e9b5}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
   outlier_detection.max_ejection_percent: 100
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
-  common_lb_config: {healthy_panic_threshold.value: 33, update_merge_window: 0s}
+  common_lb_config: {healthy_panic_threshold.value: 1, update_merge_window: 0s}
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster http.port.i--*.shop_api.default.dc1.internal.ID.consul:
   xds: {version: aa2a21f0321c, bytes: bacee54c07c8}
@@ -63,14 +63,14 @@ Cluster http.port.i--*.shop_api.default.dc1.internal.ID.consul:
   alt_stat_name: http.port.shop_api.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster http.port.shop_api.default.dc1.internal.ID.consul:
-  xds: {version: 77847d752b4b, bytes: 725de1d4cbb0}
+  xds: {version: 66a9a0409d09, bytes: 73da6d1076ae}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
   outlier_detection.max_ejection_percent: 100
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
-  common_lb_config: {healthy_panic_threshold.value: 33, update_merge_window: 0s}
+  common_lb_config: {healthy_panic_threshold.value: 1, update_merge_window: 0s}
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster i--*.shop_api.default.dc1.internal.ID.consul:
   xds: {version: 69b5a5ad075d, bytes: e328ae59afc1}
@@ -94,14 +94,14 @@ Cluster i--*.shop_api.default.dc1.internal.ID.consul:
   alt_stat_name: shop_api.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster server.dc1.consul:
-  xds: {version: 2365e64b0d50, bytes: 833a6241da0c}
+  xds: {version: ef6c62715d79, bytes: 40fb7a609a9a}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
   outlier_detection.max_ejection_percent: 100
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
-  common_lb_config: {healthy_panic_threshold.value: 33, update_merge_window: 0s}
+  common_lb_config: {healthy_panic_threshold.value: 1, update_merge_window: 0s}
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster server.dc2.consul:
   xds: {version: 9f29852d0bb8, bytes: 088b697e6c12}
@@ -114,14 +114,14 @@ Cluster server.dc2.consul:
   common_lb_config.update_merge_window: 0s
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 5, keepalive_time: 3, keepalive_interval: 1}
 Cluster shop_api.default.dc1.internal.ID.consul:
-  xds: {version: d9511f87c74c, bytes: c25208ab384e}
+  xds: {version: 2e6c2928a626, bytes: 47d4719fb1d8}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
   circuit_breakers.thresholds: [{max_connections: 2147483647, max_pending_requests: 2147483647, max_requests: 2147483647, max_retries: 2147483647}]
   outlier_detection.max_ejection_percent: 100
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
-  common_lb_config: {healthy_panic_threshold.value: 33, update_merge_window: 0s}
+  common_lb_config: {healthy_panic_threshold.value: 1, update_merge_window: 0s}
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 ClusterLoadAssignment a1.server.dc1.consul:
   xds: {version: 6bc1b8fa8c20, bytes: 6bc1b8fa8c20}

@@ -23,6 +23,7 @@ import { withServerSettings } from '../hop-clusters.ts'
 import { type Hop, ONLY_GATEWAY_CONNECT_TIMEOUT_MS, REPLACEABLE } from '../hops.ts'
 import { CLOSE_CONNECTION_FILTER, type TcpDestination, tcpProxyFilter } from '../http-manager.ts'
 import type { Cluster, Filter, FilterChain, Listener, ProxyResources } from '../kinds.ts'
+import { PANIC_IF_ALL_EJECTED } from '../outbound/cluster-set.ts'
 import { roundRobinConfig } from '../outbound/clusters.ts'
 import {
   clusterDiscoverySettings,
@@ -31,12 +32,7 @@ import {
   edsResourcesOf,
   fastRefreshDnsClusterSettings,
 } from '../outbound/discovery.ts'
-import {
-  instanceOutlierDetection,
-  listedEndpoints,
-  mayHaveSeveral,
-  PANIC_IF_FEW_LEFT,
-} from '../outbound/outlier-detection.ts'
+import { instanceOutlierDetection, listedEndpoints, mayHaveSeveral } from '../outbound/outlier-detection.ts'
 import { buildEnvoyAddress, PANIC_MODE_DISABLED, TLS_INSPECTOR } from '../values.ts'
 import { instanceClusterFields, instanceSelectionFilters, keyedLoadAssignment } from './instance-selection.ts'
 
@@ -245,7 +241,7 @@ const localCluster = (
     discovery: clusterDiscoverySettings(name, endpoints, dnsDiscoveryType(Config, 'STRICT_DNS')),
     connectTimeoutMs: localTimeoutMs(ConnectTimeoutMs, endpoints, Boolean(slowStart)),
     outlier_detection: instanceOutlierDetection(),
-    ...PANIC_IF_FEW_LEFT,
+    ...PANIC_IF_ALL_EJECTED,
   })
 
 /**

@@ -130,10 +130,11 @@ function clustersOf(
   const hasInstances = envoy.remoteInstances ? hasInstanceEndpoints : undefined
   const all = renderedTargets(cluster)
   const hasSlowStart = slowStartOf(balancer) !== null
+  const isTcp = !isL7Protocol(upstream.Protocol) && !isRouted
   const outliers = targetOutlierDetection(proxyConfig.Datacenter, cluster, upstream, {
     hasInstances,
     hasSessions: isHashed(balancer),
-    isTcp: !isL7Protocol(upstream.Protocol) && !isRouted,
+    isTcp,
     hasSlowStart,
   })
   const { Service, Datacenter, TLS } = proxyConfig
@@ -158,7 +159,7 @@ function clustersOf(
       ...(!target.IsPlaintext && {
         transport_socket: upstreamMtlsSocket(Service, SNI, SpiffeIDs, TLS.Outgoing, peerRootsName(target)),
       }),
-      ...(cluster.ClusterSet ? PANIC_IF_ALL_EJECTED : PANIC_IF_FEW_LEFT),
+      ...(cluster.ClusterSet || isTcp ? PANIC_IF_ALL_EJECTED : PANIC_IF_FEW_LEFT),
       alt_stat_name: Name,
       protocol: upstream.Protocol,
     }

@@ -27,9 +27,10 @@ import {
   SERVER_NAME_KEY,
   TLS_INSPECTOR,
 } from '../values.ts'
+import { PANIC_IF_ALL_EJECTED } from './cluster-set.ts'
 import type { FilterChainWithRanges } from './destination-matcher.ts'
 import { clusterDiscoverySettings, edsResourcesOf } from './discovery.ts'
-import { EJECT_UNREACHABLE, listedEndpoints, PANIC_IF_FEW_LEFT } from './outlier-detection.ts'
+import { EJECT_UNREACHABLE, listedEndpoints } from './outlier-detection.ts'
 
 type Action = Message<'envoy.config.route.v3.RouteAction'>
 type ListenerFilter = Message<'envoy.config.listener.v3.ListenerFilter'>
@@ -164,7 +165,7 @@ export const externalDestinationClusters = ({ Service, Transparent, TLS }: Clust
       circuit_breakers: {},
       outlier_detection: EJECT_UNREACHABLE,
       transport_socket: upstreamMtlsSocket(Service, SNI, SpiffeIDs, TLS.Outgoing),
-      ...PANIC_IF_FEW_LEFT,
+      ...PANIC_IF_ALL_EJECTED,
       alt_stat_name: Name,
       protocol: Protocol,
     }),

@@ -23,7 +23,8 @@ const EJECT_ANY: OutlierDetection = { max_ejection_percent: ALL }
 
 /**
  * Ignores ejections while less than a third of the endpoints are left, so that a broken page cannot push all calls onto
- * a few instances. With zones or failover targets, Envoy ignores them only if no endpoint is left.
+ * a few instances. With zones or failover targets, Envoy ignores them only if no endpoint is left. It is not for a cluster
+ * that ejects only unreachable endpoints: a TCP proxy would spend its few attempts on them.
  */
 export const PANIC_IF_FEW_LEFT: Pick<Cluster, 'common_lb_config'> = {
   common_lb_config: { healthy_panic_threshold: { value: 33 } },
