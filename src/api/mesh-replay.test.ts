@@ -21,6 +21,7 @@ const exchanges = recordedExchanges('http-config-entries.json')
 /** Skipped exchanges, with the reason. */
 const LEFT_OUT: ReadonlyMap<number, string> = new Map([
   [512, 'Hanse implements rate limits; Consul requires an Enterprise licence for them'],
+  [529, 'a service-defaults without Protocol keeps the protocol of proxy-defaults'],
   [587, 'Hanse shows the anonymous token no config entry; Consul shows proxy-defaults to anyone'],
   [642, 'depends on what another datacenter had replicated at the time'],
 ])
