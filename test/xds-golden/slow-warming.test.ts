@@ -13,15 +13,16 @@ import { goldenScenarios } from './scenarios.ts'
 const { serveDeltaXds } = await loadXdsHandlers()
 const lanesIn = (response: Buffer) => new Set(response.toString('latin1').match(/lane:\d+:/g))
 
-for (const [warming, warmingMs] of [
-  ['slow', 2_500],
-  ['stuck', Number.POSITIVE_INFINITY],
+for (const [title, action, warmingMs, expected] of [
+  ['an allowed caller moves after the ACK of its next lane', 'allow', 2_500, ['warm', 'move']],
+  ['an allowed caller also moves if that ACK never comes', 'allow', Number.POSITIVE_INFINITY, ['move']],
+  ['a shared lane loses its callers before a deny closes it, without that ACK', 'deny', 2_500, ['move', 'close']],
 ] as const) {
-  test(`a deny in a shared lane does not wait for a ${warming} ACK of the next lane, but its allowed callers do`, async () => {
+  test(title, async () => {
     const pod = goldenScenarios().find(({ name }) => name === 'pod-tcp')!
     const steps = [
       [...pod.steps.flat(), intentions('shop_db', { '*': 'allow' })],
-      [intentions('shop_db', { '*': 'allow', shop_jobs: 'deny' })],
+      [intentions('shop_db', { '*': 'allow', shop_jobs: action })],
     ]
     const events: string[] = []
     await playAll([{ ...pod, steps }], async function* (dependencies, call) {
@@ -44,14 +45,13 @@ for (const [warming, warmingMs] of [
         firstLanes ??= lanes.size > 0 ? lanes : undefined
         const hasNewLane = !lanes.isSubsetOf(firstLanes ?? lanes)
         if (type.endsWith('Cluster') && hasNewLane && slowNonces.size === 0) slowNonces.add(text(response, 5))
-        if (slowNonces.size > 0 && type.endsWith('Listener')) events.push(hasNewLane ? 'move' : 'deny')
+        if (slowNonces.size > 0 && type.endsWith('Listener')) events.push(hasNewLane ? 'move' : 'stay')
         const failsCheck =
           type.endsWith('RouteConfiguration') && read(response, 2).some((each) => /\/\d/.test(String(each)))
         if (slowNonces.size > 0 && failsCheck) events.push('close')
         yield response
       }
     })
-    const acks = Number.isFinite(warmingMs) ? ['warm'] : []
-    assert.deepEqual(events.slice(0, 3 + acks.length), ['deny', 'close', ...acks, 'move'])
+    assert.deepEqual(events.slice(0, expected.length), expected)
   })
 }

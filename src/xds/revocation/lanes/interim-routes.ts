@@ -1,6 +1,6 @@
 /**
  * Make before break for lanes: a caller that stays allowed keeps its lane until its next one is warm. Envoy closes a
- * connection whose cluster is still warming, and the listener cannot wait, because it may also carry a deny. Pure.
+ * connection whose cluster is still warming, and the listener cannot wait, because it may also reject a caller. Pure.
  */
 import { buildCallerTable, type CallerTable, lookUpCaller, sourcesIn } from './caller-table.ts'
 import type { Lane } from './lane.ts'

@@ -30,8 +30,6 @@ export const ABANDONED_MS = 30 * MINUTE_MS
 const DRAIN_BATCH_MS = 2 * MINUTE_MS
 /** How long a new lane needs to pass a health check. Envoy closes connections only when a healthy host fails. */
 const FIRST_CHECK_MS = 1_000
-/** How long a deny waits for the allowed callers of the same lane to get their next lane. */
-export const MOVE_WAIT_MS = 250
 /** How long short requests get to finish, because a revoked L7 lane may also carry requests that are still allowed. */
 const REQUEST_GRACE_MS = 200
 /**
@@ -83,7 +81,6 @@ export class Lane {
   #abandoned: { untilMs?: number } | undefined
   #ackedMs: number | undefined
   #drainEndMs: number | undefined
-  #moveEndMs: number | undefined
   /** The index into ROUNDS_MS. */
   #round = -1
   #roundEndMs: number | undefined
@@ -208,17 +205,10 @@ export class Lane {
    * Advances the lane's closing. Call it only while Envoy has ACKed the current listeners and routes.
    *
    * @param hasPort - whether the lane's port still exists
-   * @param isSelected - whether interim routes still send new connections here
    * @returns when to step again
    */
-  step(nowMs: number, hasPort: boolean, isSelected: boolean): number | undefined {
+  step(nowMs: number, hasPort: boolean): number | undefined {
     this.#ackedMs ??= nowMs
-    if (isSelected) {
-      // The drain and the last round must follow the lane's last new connection.
-      if (this.record.state !== 'revoked' || this.isFailing) return undefined
-      this.#moveEndMs ??= nowMs + MOVE_WAIT_MS
-      if (nowMs < this.#moveEndMs) return this.#moveEndMs
-    }
     if (this.record.state === 'open' && hasPort && this.#abandoned) {
       this.#abandoned.untilMs ??= Math.ceil((nowMs + ABANDONED_MS) / DRAIN_BATCH_MS) * DRAIN_BATCH_MS
       if (nowMs >= this.#abandoned.untilMs) this.retire('draining')

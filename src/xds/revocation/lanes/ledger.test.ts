@@ -7,7 +7,7 @@ import { HttpPermission, Intention, IntentionPermission } from '#codec'
 import { buildIntentionRules, intentionPrecedence, MIGRATION_ALIAS_DESCRIPTION } from '#mesh'
 import { lookUpCaller } from './caller-table.ts'
 import { type Clause, coversGrant } from './grants.ts'
-import { ABANDONED_MS, DRAIN_MS, MOVE_WAIT_MS } from './lane.ts'
+import { ABANDONED_MS, DRAIN_MS } from './lane.ts'
 import { freeSpareLanes, LANE_LIMITS, MAX_FOREIGN_LANES } from './lane-budget.ts'
 import { laneResources } from './lane-resources.ts'
 import { type LaneInputs, LaneLedger, MAX_UNROUTED_LANES } from './ledger.ts'
@@ -214,11 +214,8 @@ function warmLedger(first: LaneInputs): LaneLedger {
 
 for (const [event, first, next, caller, denied] of [
   ['new cluster settings', inputs('+web +job'), inputs('+web +job', { backend: 'b' }), 'web'],
-  ['new cluster settings and a deny', inputs('+web +job'), inputs('+web', { backend: 'b' }), 'web', 'job'],
   ['an exact allow', inputs('+*'), inputs('+shop_web +*'), 'shop_web'],
-  ['a deny in a shared lane', inputs('+*'), inputs('-shop_job +*'), 'shop_web', 'shop_job'],
   ['a graceful default-deny', graceful('+*'), graceful('+shop_web -*'), 'shop_web', 'shop_job'],
-  ['narrower permissions', overHttp(inputs('+web')), overHttp(inputs('+web:/a')), 'web'],
 ] as const) {
   test(`after ${event}, an allowed caller keeps its lane until the next one is warm, also across a reconnect`, () => {
     for (const reconnects of [false, true]) {
@@ -249,15 +246,28 @@ for (const [event, first, next, caller, denied] of [
   })
 }
 
-test('a shared lane closes while its successor is warming, and again after its last new connection', () => {
-  const ledger = warmLedger(inputs('+*'))
-  const lane = ledger.lanes.find(({ name }) => name === laneOf(ledger, 'shop_web'))!
-  const isFailingAt = (nowMs: number) => ledger.step(nowMs, true) && lane.isFailing
-  ledger.update(inputs('-shop_job +*'))
-  assert.deepEqual([5_000, 5_000 + MOVE_WAIT_MS, 9_000, 12_000].map(isFailingAt), [false, true, true, true])
-  ledger.markWarm(() => false)
-  ledger.update(inputs('-shop_job +*'))
-  assert.deepEqual([13_000, 15_000, 15_000, 17_000].map(isFailingAt), [true, false, false, true])
+test('a second deny closes the connections that were opened after the first, while no new lane is ACKed', () => {
+  for (const moves of [[], [inputs('+*', { backend: 'b' })]]) {
+    const ledger = warmLedger(inputs('+*'))
+    const backend = moves.length > 0 ? 'b' : 'a'
+    const failing = (...times: number[]) => {
+      for (const nowMs of times) ledger.step(nowMs, true)
+      return ledger.lanes.filter(({ isFailing }) => isFailing).map(({ name }) => name)
+    }
+    for (const next of [...moves, inputs('-shop_job +*', { backend })]) ledger.update(next)
+    const before = failing(5_000, 5_500, 6_000)
+    const used = selectedLaneOf(ledger, 'shop_web')!
+    ledger.update(inputs('-shop_job -shop_web +*', { backend }))
+    assert.deepEqual([before.includes(used), failing(6_500).includes(used)], [false, true])
+  }
+})
+
+test('narrower permissions replace the pooled connections before their lane closes, also beside another move', () => {
+  const ledger = warmLedger(overHttp(inputs('+web +*')))
+  ledger.update(overHttp(inputs('+web:/a +shop_job +*')))
+  ledger.step(5_000, true)
+  const { routing, ackedRouting } = ledger.ports.get('port')!
+  assert.deepEqual([ackedRouting, ledger.lanes.some(({ isFailing }) => isFailing)], [routing, false])
 })
 
 test('callers beyond the limit share a lane that is still revocable, and old lanes are limited too', () => {

@@ -180,6 +180,8 @@ export class LaneLedger {
     this.#audited = inputs.audited?.length ? new Set(inputs.audited) : undefined
     const isNew = (datacenter: string, source: string) => datacenter === inputs.datacenter && arrived.has(source)
     const byPort = Map.groupBy(routed.values(), ({ record }) => record.port)
+    // A failed check closes only the connections that are open then, so a revoked lane must take no more.
+    const closing = new Set(this.#lanes.flatMap(({ record }) => (record.state === 'revoked' ? record.port : [])))
     for (const [name, each] of this.#ports) {
       const lanes = byPort.get(name) ?? []
       const previous = each.interim ?? each.routes
@@ -190,8 +192,8 @@ export class LaneLedger {
           reported.filter(({ record }) => record.port === name),
           each.port.backend,
         )
-      each.interim =
-        warming.size > 0 ? interimRoutes(isResuming ? inferred() : previous, each.routes, warming) : undefined
+      const waits = warming.size > 0 && !closing.has(name)
+      each.interim = waits ? interimRoutes(isResuming ? inferred() : previous, each.routes, warming) : undefined
       const selected = each.interim && lanesIn(each.interim)
       for (const lane of lanes) lane.hasChain ||= selected?.has(lane.name) ?? true
       if (!each.interim && (before === 0 || before === this.#lanes.length)) each.ackedRouting ??= each.routing
@@ -358,11 +360,10 @@ export class LaneLedger {
       if (nowMs < each.removal.untilMs) nextMs = Math.min(nextMs, each.removal.untilMs)
       else changesAll = this.#ports.delete(name)
     }
-    const selected = new Set(this.#ports.values().flatMap(({ interim }) => lanesIn(interim).values()))
     for (const lane of this.#lanes) {
       const [wasFailing, { state }] = [lane.isFailing, lane.record]
       const hasPort = this.#ports.has(lane.record.port) || this.#inherited.has(lane.record.port)
-      nextMs = Math.min(nextMs, lane.step(nowMs, hasPort, selected.has(lane.name)) ?? Infinity)
+      nextMs = Math.min(nextMs, lane.step(nowMs, hasPort) ?? Infinity)
       changesRoutes ||= lane.isFailing !== wasFailing
       changesAll ||= lane.isClosed || lane.record.state !== state
     }
