@@ -3,9 +3,13 @@
  * connection whose cluster is still warming, and the listener cannot wait, because it may also reject a caller. Pure.
  */
 import { buildCallerTable, type CallerTable, lookUpCaller, sourcesIn } from './caller-table.ts'
+import { OTHERS } from './grants.ts'
 import type { Lane } from './lane.ts'
 
 type Routes = CallerTable<string>
+
+/** The most lookups that infer a port's routes. Envoy reports the records, and each caller is sought in each lane. */
+const MAX_LOOKUPS = 500_000
 
 const tableOver = (
   tables: readonly CallerTable<unknown>[],
@@ -22,16 +26,22 @@ export const lanesIn = (routes: Routes | undefined): ReadonlySet<string | null> 
   new Set([...(routes?.values() ?? [])].flatMap((row) => [...row.values()]))
 
 /**
- * Infers the routes of a reconnecting Envoy: each caller has the newest lane that admitted it.
+ * Infers the routes of a reconnecting Envoy: each caller has the newest lane that admitted it. If the records are too
+ * large, no caller has one.
  *
  * @param lanes - the reported open lanes of one port, oldest first
  * @param backend - the port's current settings, whose lanes are preferred
  */
 export function reportedRoutes(lanes: readonly Lane[], backend: string): Routes {
+  const tables = lanes.map(({ record }) => record.admitted)
+  const rows = tables.flatMap((table) => [...table])
+  const datacenters = new Set(rows.map(([datacenter]) => datacenter)).size
+  const callers = rows.reduce((sum, [name, row]) => sum + row.size * (name === OTHERS ? datacenters : 1), datacenters)
+  if (callers * lanes.length > MAX_LOOKUPS) return new Map()
   const isCurrent = ({ record }: Lane) => Number(record.backend === backend)
   const ranked = lanes.toSorted((a, b) => isCurrent(a) - isCurrent(b))
   return tableOver(
-    lanes.map(({ record }) => record.admitted),
+    tables,
     (datacenter, source) =>
       ranked.findLast(({ record }) => lookUpCaller(record.admitted, datacenter, source))?.name ?? null,
   )

@@ -246,6 +246,18 @@ for (const [event, first, next, caller, denied] of [
   })
 }
 
+test('a reconnect infers the routes of as many lanes as the limits allow, but not those of oversized records', () => {
+  const rules = Array.from({ length: 300 }, (_, index) => `+s${index}`).join(' ')
+  const { lanes } = warmLedger(inputs(rules))
+  const isMoving = (copies: number) => {
+    const versions = Array.from({ length: copies }, () => lanes.map(({ version }) => version)).flat()
+    const ledger = new LaneLedger(Object.fromEntries(versions.map((version, at) => [`lane:${at}:`, version])))
+    ledger.update(inputs(`${rules} +*`, { datacenters: ['dc1', 'dc2', 'dc3'] }))
+    return ledger.isMoving
+  }
+  assert.deepEqual([1, 3].map(isMoving), [true, false])
+})
+
 test('a second deny closes the connections that were opened after the first, while no new lane is ACKed', () => {
   for (const moves of [[], [inputs('+*', { backend: 'b' })]]) {
     const ledger = warmLedger(inputs('+*'))
