@@ -189,7 +189,7 @@ const RESETS = [
         headers: /:status: 503/,
         body: /reset before headers/,
         reset: 0,
-        ...(code === REFUSED && { 'app requests': 4 }),
+        ...(code === REFUSED && { 'app requests': 12 }),
       }),
     ),
   ),
