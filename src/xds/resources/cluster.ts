@@ -65,9 +65,13 @@ export function buildCluster(hop: Hop, options: ClusterOptions, trailing: Cluste
   }
 }
 
+/** Returns a cluster's HTTP protocol options, if it has any. */
+export const httpOptionsOf = (cluster: Cluster) =>
+  cluster.typed_extension_protocol_options?.[HTTP_OPTIONS] as Message<typeof HTTP_OPTIONS> | undefined
+
 /** Makes an HTTP/1.1 cluster forward each request in the HTTP version in which Envoy received it. */
 export function withClientHttpVersion(cluster: Cluster): Cluster {
-  const own = cluster.typed_extension_protocol_options?.[HTTP_OPTIONS] as Message<typeof HTTP_OPTIONS> | undefined
+  const own = httpOptionsOf(cluster)
   const { explicit_http_config: _, ...others } = own ?? {}
   const use_downstream_protocol_config = { http_protocol_options: {}, http2_protocol_options: {} }
   const options = packAny(HTTP_OPTIONS, { ...others, use_downstream_protocol_config })
@@ -76,7 +80,7 @@ export function withClientHttpVersion(cluster: Cluster): Cluster {
 
 /** Adds protocol options to a cluster. One without any keeps Envoy's default, HTTP/1.1. */
 export function withHttpOptions(cluster: Cluster, more: Message<typeof HTTP_OPTIONS>): Cluster {
-  const own = cluster.typed_extension_protocol_options?.[HTTP_OPTIONS] as Message<typeof HTTP_OPTIONS> | undefined
+  const own = httpOptionsOf(cluster)
   const options = packAny(HTTP_OPTIONS, {
     ...(own ?? { explicit_http_config: { http_protocol_options: {} } }),
     ...more,

@@ -4,7 +4,7 @@
  */
 import { type EnvoyFeatures, isL7Protocol, type ProxyConfig, resolveEnvoyFeatures } from '#mesh'
 import { type Message, packAny } from '../messages.ts'
-import { HTTP_OPTIONS } from './cluster.ts'
+import { HTTP_OPTIONS, httpOptionsOf } from './cluster.ts'
 import { faithfulHttp1 } from './faithful-http.ts'
 import { faithfulHttp2 } from './faithful-http2.ts'
 import { serverFlowControl } from './flow-control.ts'
@@ -62,7 +62,7 @@ export function withServerSettings(
   const isBalanced = cluster.outlier_detection !== undefined || cluster.common_lb_config !== undefined
   const address = cluster.load_assignment?.endpoints?.[0]?.lb_endpoints?.[0]?.endpoint?.address
   const usesTcp = address === undefined || address.socket_address !== undefined
-  const http = cluster.typed_extension_protocol_options?.[HTTP_OPTIONS] as HttpOptions | undefined
+  const http = httpOptionsOf(cluster)
   const flow = serverFlowControl(hop, cluster, { kind, envoy })
   return {
     ...flow.buffers,
@@ -109,7 +109,7 @@ function httpOptions(server: ServerSettings, spelling: object, windows: object, 
  * those fields, and Envoy ignores them if the cluster has typed options.
  */
 export function withPatchedHttpOptions(cluster: Cluster): Cluster {
-  const own = cluster.typed_extension_protocol_options?.[HTTP_OPTIONS] as HttpOptions | undefined
+  const own = httpOptionsOf(cluster)
   const http1 = own?.explicit_http_config?.http_protocol_options
   if (!own || !http1) return cluster
   const { explicit_http_config: _, common_http_protocol_options: common, ...others } = own
