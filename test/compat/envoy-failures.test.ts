@@ -230,7 +230,9 @@ describe('failing applications', { concurrency: true }, () => {
     let count = 0
     async function postsOnce(service: Service, ids: readonly string[]): Promise<void> {
       for (const ports of [upstreams, oldUpstreams]) {
-        const results = (path: () => string) => distinct(ids.length, () => call(service, path(), 'POST', asking, ports))
+        // Several turns of the round robin, so that an instance that Envoy has not yet removed answers too.
+        const results = (path: () => string) =>
+          distinct(3 * ids.length, () => call(service, path(), 'POST', asking, ports))
         const from = (status: number) => ids.map((id) => `${status} ${id}`)
         await eventually(`${ids} answer`, async () => assert.deepEqual(await results(() => '/'), from(200)))
         assert.deepEqual(await results(() => `/marked-${++count}`), from(503))
