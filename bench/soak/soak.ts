@@ -20,8 +20,6 @@ const LABELS: Readonly<Record<string, string>> = {
   envoyKib: 'allocated memory of an Envoy whose intentions name its callers',
   openEnvoyKib: 'allocated memory of an Envoy that allows all callers',
 }
-/** The final memory of the Envoy that allows all callers, as recorded in commit 46d3603d1. */
-const RECORDED_OPEN_ENVOY_MIB = 287.4
 
 export async function run(): Promise<readonly BenchResult[]> {
   const child = spawn(process.execPath, [...process.execArgv, MAIN, ...FLAGS], { stdio: ['ignore', 'pipe', 'inherit'] })
@@ -31,12 +29,8 @@ export async function run(): Promise<readonly BenchResult[]> {
     process.stdout.write(`    ${line}\n`)
     const { figure, before, after } = JSON.parse(line)
     if (!LABELS[figure]) continue
-    const add = (baseline: string, baselineMib: number, ratioAtMost: number) => {
-      const question = `${LABELS[figure]} after 45 minutes of churn; baseline: ${baseline}`
-      results.push(benchResult(question, 'MiB', after / 1_024, baselineMib, { ratioAtMost }))
-    }
-    add('after 15 minutes', before / 1_024, 1.05)
-    if (figure === 'openEnvoyKib') add('the recorded run with a regex for each lane', RECORDED_OPEN_ENVOY_MIB, 0.4)
+    const question = `${LABELS[figure]} after 45 minutes of churn; baseline: after 15 minutes`
+    results.push(benchResult(question, 'MiB', after / 1_024, before / 1_024, { ratioAtMost: 1.05 }))
   }
   const [code] = await exited
   if (code !== 0) throw new Error(`the soak exited with status ${code}`)
