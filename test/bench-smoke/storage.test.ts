@@ -3,8 +3,6 @@
  */
 import { smokeTest } from './smoke-test.ts'
 
-smokeTest('state')
-smokeTest('store')
 smokeTest('scale')
 smokeTest('import')
 smokeTest('writes')

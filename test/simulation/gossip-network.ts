@@ -49,15 +49,6 @@ const MIN_DELAY_MS = 0.2
 const MAX_DELAY_MS = 2
 /** Keeps a node with a skewed clock from being woken repeatedly just before its deadline. */
 const ROUNDING_MS = 0.001
-/** Long enough for every member to announce itself, and too short for probes to have been failing for long. */
-const ANNOUNCED_MS = 1_400
-/** A push/pull request with no members. The response lists the members that the peer knows. */
-const EMPTY_PUSH_PULL = {
-  kind: 'request',
-  stream: 1,
-  address: '',
-  message: { kind: 'pushPull', state: { join: false, nodes: [], userState: Buffer.alloc(0) } },
-} as const
 
 export class GossipNetwork {
   readonly clock = new ManualClock()
@@ -69,8 +60,6 @@ export class GossipNetwork {
   readonly #byAddress = new Map<string, SimNode>()
   readonly #options: SimulationOptions
   #sides: ((node: SimNode) => number) | undefined
-  /** Called with the real time that each step of a node took. */
-  onStep: ((node: SimNode, tookMs: number) => void) | undefined
 
   constructor(options: SimulationOptions) {
     this.#options = options
@@ -97,38 +86,6 @@ export class GossipNetwork {
     this.#byAddress.set(address, node)
     this.#step(node, (core, now) => core.step({ kind: 'tick' }, now))
     return node
-  }
-
-  /**
-   * Adds members that already know each other. Joining thousands one by one would take minutes, so every member gets a
-   * join response built from the same full member list.
-   *
-   * @param known - how many others a member learns about; defaults to all
-   */
-  addSettled(count: number, known: (index: number) => number = () => count): void {
-    const added = Array.from({ length: count }, () => this.add(`n${this.nodes.size + 1}`))
-    const states = added.flatMap((node) => {
-      const effects = node.core.step(EMPTY_PUSH_PULL, this.clock.nowMs())
-      const answer = effects.find((effect) => effect.kind === 'answer')
-      const read = readStream(answer?.bytes ?? Buffer.alloc(0), node.layers, 'responder')
-      return 'message' in read && read.message.kind === 'pushPull' ? read.message.state.nodes : []
-    })
-    const around = [...states, ...states]
-    for (const [index, node] of added.entries()) {
-      const nodes = around.slice(index, index + Math.min(count, known(index)))
-      const message = { kind: 'pushPull', state: { join: true, nodes, userState: Buffer.alloc(0) } } as const
-      const now = this.clock.nowMs()
-      const to = [{ name: '', address: this.get('n1').address, port: PORT }]
-      for (const effect of node.core.act(now, (core) => core.join(to, false, () => {}))) {
-        if (effect.kind === 'exchange') node.core.step({ kind: 'answered', exchange: effect.exchange, message }, now)
-      }
-      this.#wake(node)
-    }
-    // Drop the members' announcements, which every member already knows.
-    const sides = new Map(added.map((node, side) => [node, side]))
-    this.partition((node) => sides.get(node) ?? -1)
-    this.run(ANNOUNCED_MS)
-    this.partition(undefined)
   }
 
   #core(name: string, address: string, layers: PacketFramingOptions, nowMs: number): PoolCore {
@@ -216,10 +173,7 @@ export class GossipNetwork {
 
   #step(node: SimNode, run: (core: PoolCore, nowMs: number) => readonly PoolEffect[]): void {
     if (!node.alive) return
-    const begunMs = this.onStep ? performance.now() : 0
-    const effects = run(node.core, this.#nowMs(node))
-    this.onStep?.(node, performance.now() - begunMs)
-    for (const effect of effects) this.#carryOut(node, effect)
+    for (const effect of run(node.core, this.#nowMs(node))) this.#carryOut(node, effect)
     this.#wake(node)
   }
 
