@@ -90,7 +90,7 @@ export async function compareCpu(build: Build, baseline: Build): Promise<BenchRe
     const results: BenchResult[] = []
     const compare = async (what: string, unit: string, rounds: number, measure: Parameters<typeof inTurns>[2]) => {
       const [value = 0, before] = await inTurns(pairs, rounds, measure)
-      const question = `CPU time of ${what}, against the baseline release`
+      const question = `CPU time of ${what}, against the previous release`
       results.push(benchResult(question, unit, value, before, NO_WORSE))
     }
     await compare('two sidecars for a GET', 'µs', REQUEST_ROUNDS, (pair) => requestUs(pair))

@@ -5,8 +5,8 @@
 import { spawnSync } from 'node:child_process'
 import { appendFileSync } from 'node:fs'
 import { parseArgs } from 'node:util'
-import { defaultsOf, releasedProgram } from '../../test/releases/released.ts'
 import { HANSE } from '../../test/support/programs.ts'
+import { baselineRelease } from '../support/baseline.ts'
 import { asText } from '../support/report.ts'
 import type { BenchResult } from '../support/result.ts'
 import { compareCpu } from './cpu.ts'
@@ -19,7 +19,6 @@ import { sequenceOf } from './sequence.ts'
 import { reportOf, sequenceResults } from './sequence-report.ts'
 import { World } from './world.ts'
 
-const RELEASE_0_5_0 = 'e0f0cb121'
 const CPU = 'cpu'
 const SEQUENCES = 'sequences'
 const SEQUENCE_DEFAULTS = { seconds: 240, rate: 2 }
@@ -35,8 +34,6 @@ const { values: flags, positionals } = parseArgs({
     seeds: { type: 'string', default: '1-12' },
     short: { type: 'boolean', default: false },
     errors: { type: 'boolean', default: false },
-    baseline: { type: 'string' },
-    'baseline-defaults': { type: 'string', default: defaultsOf(RELEASE_0_5_0) },
     results: { type: 'string' },
     part: { type: 'string' },
   },
@@ -102,19 +99,14 @@ async function playSeeds(): Promise<BenchResult[]> {
   }
 }
 
-const baseline = () => ({
-  program: flags.baseline ?? releasedProgram(RELEASE_0_5_0),
-  defaults: flags['baseline-defaults'],
-})
-
 if (flags.part) {
   const playPart = flags.part === SEQUENCES ? playSeeds : playEvents
-  const results = await (flags.part === CPU ? compareCpu(build, baseline()) : playPart())
+  const results = await (flags.part === CPU ? compareCpu(build, baselineRelease()) : playPart())
   if (flags.results) appendFileSync(flags.results, results.map((result) => `${JSON.stringify(result)}\n`).join(''))
   else process.stdout.write(`\n${asText(results)}`)
 } else {
   // The namespace cannot reach the package registry.
-  if (names.includes(CPU)) baseline()
+  if (names.includes(CPU)) baselineRelease()
   for (const part of new Set(names.map((name) => (name in EVENTS ? 'events' : name)))) {
     const command = [process.execPath, ...process.execArgv, ...process.argv.slice(1), '--part', part]
     if (spawnSync('unshare', ['--net', ...command], { stdio: 'inherit' }).status !== 0) process.exitCode = 1

@@ -5,7 +5,7 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { createInterface } from 'node:readline'
-import { baselineCheckout, checkoutRelease, NO_WORSE } from '../support/baseline.ts'
+import { baselineRelease, NO_WORSE } from '../support/baseline.ts'
 import { median } from '../support/child.ts'
 import { type BenchResult, benchResult, type Goal } from '../support/result.ts'
 import { sized } from '../support/smoke.ts'
@@ -13,6 +13,10 @@ import { compareFleets, type FleetProcess, type FleetSize, fleetSize, runFleet }
 
 /** The chart's memory limit for a server. */
 const LIMIT_MIB = 1_024
+/** Reconnecting proxies back off at random, so these figures vary more than others. */
+const NO_WORSE_AFTER_A_LOSS = { ratioAtMost: 1.2 }
+
+const AGAINST = `; baseline: ${baselineRelease().version}`
 
 const TYPICAL = fleetSize(2_000, 1_000, 10)
 const ONE_ROUND = '--warm-up=1 --rounds=1'
@@ -34,12 +38,12 @@ export async function runSteps(script: string, args: readonly string[]) {
   return steps
 }
 
-/** Returns a function that makes a result from one figure of a run. @param released - the same run with 0.4.0 */
+/** Returns a function that makes a result from one figure of a run. @param released - the baseline's run */
 const resultsOf =
   (run: FleetProcess, released?: FleetProcess) =>
   (what: string, unit: string, step: string, name: string, goal?: Goal) =>
     benchResult(
-      `${run.label}: ${what}${released ? '; baseline: 0.4.0' : ''}`,
+      `${run.label}: ${what}${released ? AGAINST : ''}`,
       unit,
       run.figure(step, name),
       released?.figure(step, name),
@@ -54,23 +58,22 @@ function unready(run: FleetProcess, released?: FleetProcess): BenchResult {
   return resultsOf(run, released)(what, 'ms', 'unready', 'changeMs', released && NO_WORSE)
 }
 
-/** @param ratioAtMost - the goal of the three changes */
-function afterCrash(run: FleetProcess, released: FleetProcess, step: string, event: string, ratioAtMost: number) {
-  const result = (what: string, unit: string, name: string, goal: Goal) =>
+function afterCrash(run: FleetProcess, released: FleetProcess, step: string, event: string) {
+  const result = (what: string, unit: string, name: string) =>
     benchResult(
-      `${run.label}, ${event}: ${what}; baseline: ${step === 'restart' ? '' : 'a restart of '}0.4.0`,
+      `${run.label}, ${event}: ${what}${AGAINST}${step === 'restart' ? '' : ', restarted'}`,
       unit,
       run.figure(step, name),
       released.figure('restart', name),
-      goal,
+      NO_WORSE_AFTER_A_LOSS,
     )
   const peakMib = Math.max(...run.figures(step, 'peakMib'))
   return [
-    result('slowest of five denies', 's', 'denyS', { ratioAtMost }),
-    result('a new endpoint at all callers', 's', 'endpointS', { ratioAtMost }),
-    result('slowest of five new pods', 's', 'newPodS', { ratioAtMost }),
-    result('all proxies are current', 's', 'currentS', { ratioAtMost: 0.7 }),
-    result('peak server memory', 'MiB', 'peakMib', { ratioAtMost: 1.2 }),
+    result('slowest of five denies', 's', 'denyS'),
+    result('a new endpoint at all callers', 's', 'endpointS'),
+    result('slowest of five new pods', 's', 'newPodS'),
+    result('all proxies are current', 's', 'currentS'),
+    result('peak server memory', 'MiB', 'peakMib'),
     benchResult(`${run.label}, ${event}: highest peak`, 'MiB', peakMib, undefined, { valueAtMost: LIMIT_MIB }),
   ]
 }
@@ -109,9 +112,9 @@ async function restarts(size: FleetSize): Promise<readonly BenchResult[]> {
   return [
     memory(run, released),
     unready(run, released),
-    ...afterCrash(run, released, 'restart', 'restart', 0.3),
+    ...afterCrash(run, released, 'restart', 'restart'),
     failedCalls(run, 'restart'),
-    ...afterCrash(released, released, 'upgrade', 'one upgrade from 0.4.0', 0.5),
+    ...afterCrash(released, released, 'upgrade', 'one upgrade'),
     failedCalls(released, 'upgrade'),
   ]
 }
@@ -126,10 +129,10 @@ export async function runRollout(): Promise<readonly BenchResult[]> {
   })
   const result = resultsOf(run, released)
   return [
-    result('xDS bytes for each proxy when a pod starts', 'kB', 'pod-ip', 'proxyKb', { ratioAtMost: 0.1 }),
-    result("Envoy's CPU when a pod starts", 'ms', 'pod-ip', 'envoyMs', { ratioAtMost: 0.1 }),
+    result('xDS bytes for each proxy when a pod starts', 'kB', 'pod-ip', 'proxyKb', NO_WORSE),
+    result("Envoy's CPU when a pod starts", 'ms', 'pod-ip', 'envoyMs', NO_WORSE),
     result('until all proxies have the IP of a pod that follows another', 's', 'pod-ip', 'dialableS'),
-    result('slowest deny while 500 pods roll, until new calls fail', 's', 'deny', 'refusedS', { ratioAtMost: 0.25 }),
+    result('slowest deny while 500 pods roll, until new calls fail', 's', 'deny', 'refusedS'),
     result('slowest deny while 500 pods roll, until an open stream closes', 's', 'deny', 'closedS'),
     result('duration of the rollout', 's', 'deny', 'rolloutS'),
     result('peak server memory while 500 pods roll', 'MiB', 'deny', 'peakMib', { valueAtMost: LIMIT_MIB }),
@@ -145,8 +148,8 @@ export async function runEtcd(): Promise<readonly BenchResult[]> {
   const result = resultsOf(run, released)
   return [
     result('memory of the largest of three servers, with its etcd member', 'MiB', 'reports', 'containerMib', NO_WORSE),
-    ...afterCrash(run, released, 'restart', 'crash of one server', 0.5),
-    ...cpuAndWaits(run, released, 'restart', (what) => `${run.label}, crash of one server: ${what}; baseline: 0.4.0`),
+    ...afterCrash(run, released, 'restart', 'crash of one server'),
+    ...cpuAndWaits(run, released, 'restart', (what) => `${run.label}, crash of one server: ${what}${AGAINST}`),
     result('memory of the largest server after that, with its etcd member', 'MiB', 'restart', 'containerMib', {
       valueAtMost: LIMIT_MIB,
     }),
@@ -155,18 +158,15 @@ export async function runEtcd(): Promise<readonly BenchResult[]> {
 
 /** One of three servers stops or crashes, and another takes all its proxies, on the own-core clock. Requires HANSE_ETCD. */
 export async function runHandover(): Promise<readonly BenchResult[]> {
-  const checkout = baselineCheckout()
-  const { version } = checkoutRelease(checkout)
   const size = fleetSize(400, 200, 10)
   const { run, released } = await compareFleets(size, '--servers=3 --one-receiver --own-core', {
     first: ['reports'],
     alternating: ['stop', 'crash'],
-    baseline: `--checkout=${checkout}`,
   })
-  const resultsOfLoss = (step: string, event: string, goals: Readonly<Record<string, Goal>> = {}) => {
-    const label = (what: string) => `${run.label}, ${event}: ${what}; baseline: ${version}`
+  const resultsOfLoss = (step: string, event: string, goal?: Goal) => {
+    const label = (what: string) => `${run.label}, ${event}: ${what}${AGAINST}`
     const result = (what: string, name: string) =>
-      benchResult(label(`${what}, own core`), 's', run.figure(step, name), released.figure(step, name), goals[name])
+      benchResult(label(`${what}, own core`), 's', run.figure(step, name), released.figure(step, name), goal)
     return [
       result('median gap', 'medianGapS'),
       result('longest gap', 'longestGapS'),
@@ -175,10 +175,7 @@ export async function runHandover(): Promise<readonly BenchResult[]> {
       ...cpuAndWaits(run, released, step, label),
     ]
   }
-  return [
-    ...resultsOfLoss('stop', 'planned stop', { medianGapS: { ratioAtMost: 0.15 }, denyS: { ratioAtMost: 0.35 } }),
-    ...resultsOfLoss('crash', 'crash'),
-  ]
+  return [...resultsOfLoss('stop', 'planned stop', NO_WORSE_AFTER_A_LOSS), ...resultsOfLoss('crash', 'crash')]
 }
 
 export async function runStatus(): Promise<readonly BenchResult[]> {

@@ -37,7 +37,7 @@ export class FleetProcess {
   constructor(size: FleetSize, flags: readonly string[]) {
     const calls = size.upstreams === 'all' ? 'allow-all' : `${size.upstreams} upstreams each`
     this.label = `${size.pods.toLocaleString('en')} pods, ${size.services.toLocaleString('en')} Services, ${calls}`
-    this.#release = flags.some((flag) => /^--(released|checkout)/.test(flag)) ? 'baseline' : 'this build'
+    this.#release = flags.includes('--released') ? 'baseline' : 'this build'
     const args = [...Object.entries(size).map(([name, value]) => `--${name}=${value}`), ...flags]
     process.stdout.write(`  ${args.join(' ')}\n`)
     this.#child = spawn(process.execPath, [...process.execArgv, MAIN, WINDOW, '--stdin', ...args], {
@@ -100,18 +100,16 @@ interface Plan {
   readonly alternating: readonly string[]
   /** Only for the release's fleet, at the end. */
   readonly last?: readonly string[]
-  /** The flag that selects the other fleet's servers; by default `--released`. */
-  readonly baseline?: string
 }
 
 /** Runs a fleet of this build and one of the last release. One idles while the other is measured. */
 export async function compareFleets(size: FleetSize, flags: string, plan: Plan) {
-  const { first = [], alternating, last = [], baseline = '--released' } = plan
+  const { first = [], alternating, last = [] } = plan
   const run = new FleetProcess(size, flags.split(' '))
   const fleets = [run]
   try {
     await run.run(...first)
-    const released = new FleetProcess(size, [baseline, ...flags.split(' ')])
+    const released = new FleetProcess(size, ['--released', ...flags.split(' ')])
     fleets.push(released)
     await released.run(...first)
     for (const step of alternating)

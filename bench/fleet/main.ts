@@ -9,7 +9,7 @@ import { parseArgs } from 'node:util'
 import { Fleet, inParallel } from '../../test/support/fleet/fleet.ts'
 import { KINDS } from '../../test/support/fleet/resource-pool.ts'
 import { HANSE } from '../../test/support/programs.ts'
-import { baselineRelease, checkoutRelease } from '../support/baseline.ts'
+import { baselineRelease } from '../support/baseline.ts'
 import { INSPECTED } from './inspector.ts'
 import { MemoryLimit } from './memory-limit.ts'
 import { type Figures, Meter } from './meter.ts'
@@ -34,7 +34,6 @@ const { values, positionals } = parseArgs({
     memory: { type: 'string' },
     neighbor: { type: 'string', default: '0' },
     released: { type: 'boolean' },
-    checkout: { type: 'string' },
     'own-core': { type: 'boolean', default: false },
     'one-receiver': { type: 'boolean', default: false },
     real: { type: 'boolean' },
@@ -55,7 +54,7 @@ function stepNamed(name: string) {
 
 const steps = positionals.map(stepNamed)
 // Installed first, because the namespace cannot reach the package registry.
-const released = values.released ? baselineRelease() : undefined
+const baseline = values.released ? baselineRelease() : undefined
 if (values.real && !values.isolated) {
   const command = [process.execPath, ...process.execArgv, ...process.argv.slice(1), '--isolated']
   process.exit(spawnSync('unshare', ['--net', ...command], { stdio: 'inherit' }).status ?? 1)
@@ -63,7 +62,6 @@ if (values.real && !values.isolated) {
 if (values.real) setUpNetwork()
 if (values.profile) mkdirSync(values.profile, { recursive: true })
 
-const baseline = values.checkout ? checkoutRelease(values.checkout) : released
 const layout = values['one-receiver'] ? ONE_RECEIVER : undefined
 const program = baseline?.program ?? HANSE
 const limit = values.memory ? new MemoryLimit(Number(values.memory), Number(values.neighbor)) : undefined

@@ -1,6 +1,6 @@
 /**
- * The CPU time of idle sidecars in injected pods, with this build and with release 0.4.0. The baseline is a static Envoy
- * that terminates mTLS. All Envoys run at the same time. Requires root, and HANSE_ENVOY, the path of an Envoy binary.
+ * The CPU time of idle sidecars in injected pods, with this build and with the previous release. The baseline is a
+ * static Envoy that terminates mTLS. All Envoys run at the same time. Requires root and HANSE_ENVOY.
  */
 import { execFileSync } from 'node:child_process'
 import { once } from 'node:events'
@@ -28,8 +28,6 @@ const CASES = [false, true].flatMap((isConnected) => [5, sized(100, 10)].map((ca
 
 /** Calls a pod, and keeps the connection open. */
 async function call(fleet: Fleet, host: string, caller: string): Promise<TLSSocket> {
-  // Release 0.4.0 does not wait out the CA's rate limit.
-  await eventually(`${caller} has a certificate`, () => identityOf(fleet.datacenter, caller))
   const socket = connect({ host, port: SIDECAR_PORTS.public, ...(await identityOf(fleet.datacenter, caller)) })
   socket.on('error', () => undefined).write('GET /stream HTTP/1.1\r\nHost: app\r\n\r\n')
   await once(socket, 'data', { signal: AbortSignal.timeout(5_000) })
@@ -82,8 +80,8 @@ async function measure(seconds: number): Promise<BenchResult[]> {
       const mib = (of: number) => memoryOf(of) / 2 ** 20
       return [
         benchResult(`${subject}: CPU, against a static Envoy`, 'millicores', now, await baseline),
-        benchResult(`${subject}: CPU, against 0.4.0`, 'millicores', now, before, NO_WORSE),
-        benchResult(`${subject}: memory, against 0.4.0`, 'MiB', mib(pid), mib(old.pid), NO_WORSE),
+        benchResult(`${subject}: CPU, against ${release.version}`, 'millicores', now, before, NO_WORSE),
+        benchResult(`${subject}: memory, against ${release.version}`, 'MiB', mib(pid), mib(old.pid), NO_WORSE),
       ]
     })
     return (await Promise.all(results)).flat()

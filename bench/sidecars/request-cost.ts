@@ -14,7 +14,7 @@ import { SECOND_MS } from '#base'
 import { eventually } from '../../test/support/eventually.ts'
 import { type Fleet, numbers } from '../../test/support/fleet/fleet.ts'
 import { invite } from '../../test/support/invited.ts'
-import { baselineCheckout, checkoutRelease, NO_WORSE } from '../support/baseline.ts'
+import { baselineRelease, NO_WORSE } from '../support/baseline.ts'
 import { median } from '../support/child.ts'
 import { openFor } from '../support/http-load.ts'
 import { FEDERATED, untilCallSucceeds, withFleet } from '../support/loopback-mesh.ts'
@@ -157,7 +157,7 @@ async function compare(fleets: readonly Fleet[], workload: Workload, version: st
 }
 
 export async function run(): Promise<readonly BenchResult[]> {
-  const { version, ...release } = checkoutRelease(baselineCheckout())
+  const { version, ...release } = baselineRelease()
   const measure = async (...fleets: readonly Fleet[]) => {
     for (const { datacenter, bed } of fleets) {
       datacenter.startGateway(await bed.address())

@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url'
 import { MINUTE_MS } from '#base'
 import { ENVOY_MEMORY_LIMIT_VARIABLE } from '#mesh'
 import { runScenario } from '../../test/netns/scenario.ts'
-import { baselineCheckout, checkoutRelease } from '../support/baseline.ts'
+import { baselineRelease } from '../support/baseline.ts'
 import { type BenchResult, benchResult } from '../support/result.ts'
 
 const DIRECTIONS = ['download', 'upload'] as const
@@ -16,7 +16,7 @@ const measure = async (variables: Record<string, string>): Promise<Record<(typeo
   JSON.parse(await runScenario(SCENARIO, AbortSignal.timeout(10 * MINUTE_MS), variables))
 
 export async function run(): Promise<readonly BenchResult[]> {
-  const { program, defaults, version } = checkoutRelease(baselineCheckout())
+  const { program, defaults, version } = baselineRelease()
   const released = await measure({ HANSE_PROGRAM: program, ...(defaults && { HANSE_DEFAULTS: defaults }) })
   const own = await measure({})
   const limited = await measure({ [ENVOY_MEMORY_LIMIT_VARIABLE]: String(256 << 20) })

@@ -1,7 +1,7 @@
 /**
  * What traffic reports cost a server in the recommended set-up. Each simulated Envoy is a service of its own with ten
- * busy upstreams, and reports every five seconds on the TLS connection of its xDS stream. A server of release 0.4.0
- * gets the same load at the same time.
+ * busy upstreams, and reports every five seconds on the TLS connection of its xDS stream. A server of the previous
+ * release gets the same load at the same time.
  */
 import { setTimeout } from 'node:timers/promises'
 import { MAX_QUERY_WINDOW_MS, TRAFFIC_REPORT_INTERVAL_MS, TrafficStore } from '#traffic'
@@ -101,7 +101,8 @@ export function hourOfHistory(proxies = sized(50, UPSTREAMS + 1)): number {
 
 export async function run(): Promise<readonly BenchResult[]> {
   const [own, released] = await compareWithRelease()
-  const question = (what: string) => `1,000 proxies with 10 upstreams each: ${what} of the server, against 0.4.0`
+  const { version } = baselineRelease()
+  const question = (what: string) => `1,000 proxies with 10 upstreams each: ${what} of the server, against ${version}`
   return [
     benchResult(question('CPU'), '% of a core', own.percent, released.percent, NO_WORSE),
     benchResult(question('memory'), 'MiB', own.memoryMib, released.memoryMib, NO_WORSE),
