@@ -25,8 +25,14 @@ test("a change raises the indexes of the proxies that it concerns, and no other'
     return Promise.all(services.map((service) => proxies.watchWaiting({ id: `${service}-sidecar-proxy` }, '')))
   }
   const running = await watchAll()
+  const notified = new Set<string>()
+  for (const [at, service] of services.entries()) running[at]?.onChange(() => notified.add(service))
+  const readAll = () => running.map((watch) => [watch?.intentions.value, watch?.inbound.value, watch?.upstreams.value])
   const assertRaises = async (change: Promise<unknown>, expected: string) => {
+    readAll()
+    notified.clear()
     await change
+    for (const service of expected.match(/\w+/g) ?? []) assert.ok(notified.has(service), `${service} is notified`)
     for (const watches of [running, await watchAll()]) {
       const raised = (['intentions', 'inbound', 'upstreams'] as const).map((input) =>
         services.filter((_, at) => watches[at]?.[input].value === state.index),

@@ -35,6 +35,8 @@ export interface InputIndexes extends WatchHandle {
    */
   readonly inbound: { readonly value: number }
   readonly upstreams: { readonly value: number }
+  /** Sets the function that is called when an index that has been read may have changed. */
+  onChange(listener: () => void): void
 }
 
 /** Computes an index. It passes each watch that it starts to `keep`, and those call `outdate` after a change. */
@@ -159,9 +161,11 @@ function upstreamsOf(factory: WatchFactory, { Proxy: proxy }: NodeService): Comp
 export function watchInputIndexes(factory: WatchFactory, { node, service, additional }: AuthorizedProxy): InputIndexes {
   const connected = factory.dependencies.state.index
   const isSidecar = service.Kind === 'connect-proxy'
+  let notify: (() => void) | undefined
   const indexOf = (ofGateway: number, partsOf: (sidecar: NodeService) => Compute | Compute[]) =>
-    new LazyIndex((...watching) =>
-      isSidecar ? highestOf([service, ...additional].flatMap(partsOf))(...watching) : ofGateway,
+    new LazyIndex(
+      (...watching) => (isSidecar ? highestOf([service, ...additional].flatMap(partsOf))(...watching) : ofGateway),
+      () => notify?.(),
     )
   const indexes = {
     intentions: indexOf(0, ({ Proxy: proxy }) =>
@@ -176,5 +180,8 @@ export function watchInputIndexes(factory: WatchFactory, { node, service, additi
   const end = () => {
     for (const index of Object.values(indexes)) index.end()
   }
-  return { ...indexes, key: JSON.stringify([node.Node, service.ID]), connected, end }
+  const onChange = (listener: () => void) => {
+    notify = listener
+  }
+  return { ...indexes, key: JSON.stringify([node.Node, service.ID]), connected, onChange, end }
 }

@@ -2,6 +2,7 @@
  * The order in which waiting xDS streams start: changed intentions, new proxies, changed upstreams, and then the rest.
  * Every stream starts in the end, so a wrong guess only delays it. Pure.
  */
+import { OrderedMap } from '@js-sdsl/ordered-map'
 import type { InputIndexes } from '#proxy-watch'
 
 /**
@@ -21,6 +22,8 @@ export interface StartFacts {
 
 /** A stream in the queue. */
 export interface WaitingStart {
+  /** Grows with each stream that joins the queue. */
+  readonly arrival: number
   /** Each further stream of a client is in a later round, so that one client cannot delay the others. */
   readonly round: number
   /** Undefined until the stream has named a proxy that its token may act as. */
@@ -61,30 +64,84 @@ const RESERVED_TURNS: Readonly<Record<number, readonly StartReason[]>> = {
   7: ['oldest'],
 }
 
-function best<T extends WaitingStart>(waiting: Iterable<T>, score: Score): T | undefined {
-  let found: T | undefined
-  let highest = 0
-  for (const start of waiting) {
-    const value = score(start)
-    if (value <= highest) continue
-    found = start
-    highest = value
-  }
-  return found
+interface Rank {
+  readonly score: number
+  readonly arrival: number
 }
 
-/** Chooses the stream that starts in a turn. @param waiting - oldest first */
-export function chooseStart<T extends WaitingStart>(
-  waiting: ReadonlySet<T>,
-  turn: number,
-): { readonly start: T; readonly reason: StartReason } | undefined {
-  // The indexes are computed on demand, and a single stream needs none.
-  const order = waiting.size === 1 ? ['oldest' as const] : [...(RESERVED_TURNS[turn % TURNS_PER_CYCLE] ?? []), ...ORDER]
-  for (const reason of order) {
-    const start = best(waiting, SCORES[reason])
-    if (start) return { start, reason }
+/** The streams by one score. Scores are computed only when the best stream is needed, because indexes are costly. */
+class Ranking<T extends WaitingStart> {
+  readonly #score: Score
+  /** A tree and not a heap, because streams also leave from the middle. */
+  readonly #sorted = new OrderedMap<Rank, T>([], (a, b) => b.score - a.score || a.arrival - b.arrival)
+  readonly #ranks = new Map<T, Rank>()
+  readonly #outdated = new Set<T>()
+
+  constructor(score: Score) {
+    this.#score = score
   }
-  return undefined
+
+  outdate(start: T): void {
+    this.#outdated.add(start)
+  }
+
+  delete(start: T): void {
+    const rank = this.#ranks.get(start)
+    if (rank) this.#sorted.eraseElementByKey(rank)
+    this.#ranks.delete(start)
+    this.#outdated.delete(start)
+  }
+
+  best(): T | undefined {
+    for (const start of [...this.#outdated]) {
+      const rank = { score: this.#score(start), arrival: start.arrival }
+      this.delete(start)
+      if (rank.score <= 0) continue
+      this.#ranks.set(start, rank)
+      this.#sorted.setElement(rank, start)
+    }
+    return this.#sorted.front()?.[1]
+  }
+}
+
+/** The waiting streams. */
+export class StartOrder<T extends WaitingStart> {
+  readonly #waiting = new Set<T>()
+  readonly #rankings = new Map(ORDER.map((reason) => [reason, new Ranking<T>(SCORES[reason])]))
+
+  get size(): number {
+    return this.#waiting.size
+  }
+
+  /** Lists the streams, oldest first. */
+  list(): T[] {
+    return [...this.#waiting]
+  }
+
+  add(start: T): void {
+    this.#waiting.add(start)
+    this.outdate(start)
+  }
+
+  /** Must be called when a stream's facts or indexes have changed. */
+  outdate(start: T): void {
+    if (this.#waiting.has(start)) for (const ranking of this.#rankings.values()) ranking.outdate(start)
+  }
+
+  delete(start: T): void {
+    if (this.#waiting.delete(start)) for (const ranking of this.#rankings.values()) ranking.delete(start)
+  }
+
+  /** Chooses the stream that starts in a turn. */
+  choose(turn: number): { readonly start: T; readonly reason: StartReason } | undefined {
+    // A single stream needs no indexes.
+    const order = this.size === 1 ? ['oldest' as const] : [...(RESERVED_TURNS[turn % TURNS_PER_CYCLE] ?? []), ...ORDER]
+    for (const reason of order) {
+      const start = this.#rankings.get(reason)?.best()
+      if (start) return { start, reason }
+    }
+    return undefined
+  }
 }
 
 /** Chooses the stream that a full queue refuses: the last one of the lowest priority. @param waiting - oldest first */
@@ -93,5 +150,6 @@ export function chooseRefused<T extends WaitingStart>(waiting: readonly T[]): T 
     const priority = URGENT.findIndex((reason) => SCORES[reason](start) > 0)
     return priority < 0 ? URGENT.length + start.round : priority + 1
   }
-  return best(waiting.toReversed(), lowness)
+  const scores = waiting.map(lowness)
+  return waiting[scores.lastIndexOf(scores.reduce((a, b) => Math.max(a, b), 0))]
 }

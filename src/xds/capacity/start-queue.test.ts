@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { Readable } from 'node:stream'
 import { test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
-import { ManualClock, Metrics } from '#base'
+import { ManualClock, Metrics, MINUTE_MS } from '#base'
 import { GRPC_STATUS, type GrpcCall, GrpcError } from '#net'
 import { RECENT_WRITES, TURNS_PER_CYCLE } from './start-order.ts'
 import {
@@ -43,6 +43,8 @@ function setUp(room = 1_000) {
     refusal: () => new GrpcError(GRPC_STATUS.resourceExhausted, 'full'),
   })
   const [started, refused]: [string[], string[]] = [[], []]
+  const work = { reads: 0 }
+  const denyLater = new Map<string, (index: number) => void>()
   const connect = (key: string, { intentions = 1, inbound = 1, upstreams = 1, isNew = false, client = key } = {}) => {
     const call = newCall()
     const onStart = () => {
@@ -50,15 +52,30 @@ function setUp(room = 1_000) {
       queue.release(call)
     }
     queue.wait(call, client).then(onStart, () => refused.push(key))
-    const indexes = { intentions: { value: intentions }, inbound: { value: inbound }, upstreams: { value: upstreams } }
+    const counted = (read: () => number) => ({
+      get value() {
+        work.reads++
+        return read()
+      },
+    })
+    const indexes = {
+      intentions: counted(() => intentions),
+      inbound: counted(() => inbound),
+      upstreams: counted(() => upstreams),
+    }
+    const onChange = (listener: () => void) =>
+      denyLater.set(key, (index) => {
+        intentions = index
+        listener()
+      })
     watches.add(call)
-    queue.rank(call, { ...indexes, key, connected: NOW, end: () => watches.delete(call) }, isNew)
+    queue.rank(call, { ...indexes, key, connected: NOW, onChange, end: () => watches.delete(call) }, isNew)
     return call
   }
   const connectMany = (name: string, count: number, facts?: Parameters<typeof connect>[1]) => {
     for (let at = 0; at < count; at++) connect(`${name} ${at}`, facts)
   }
-  return { queue, clock, accepts, watches, started, refused, connect, connectMany }
+  return { queue, clock, accepts, watches, started, refused, work, denyLater, connect, connectMany }
 }
 
 test('changed intentions start first, then new proxies, changed upstreams and the rest', async () => {
@@ -86,6 +103,28 @@ test('a change of all intentions leaves a turn of each cycle to every other prio
   await passStarts(TURNS_PER_CYCLE)
   const others = started.slice(0, TURNS_PER_CYCLE).filter((name) => !name.startsWith('denying'))
   assert.deepEqual(others, ['deleted allow', 'new', 'caller', 'unchanged'])
+})
+
+test('a deny moves a waiting stream to the front', async () => {
+  const { connectMany, denyLater, started } = setUp()
+  connectMany('pod', 40)
+  await passStarts(TURNS_PER_CYCLE)
+  const before = started.length
+  denyLater.get('pod 30')?.(NOW + 1)
+  denyLater.get('pod 0')?.(NOW + 2)
+  await passStarts(40)
+  assert.deepEqual([started[before], started.length], ['pod 30', 40])
+})
+
+test('the work of ordering grows in proportion to the queue', async () => {
+  const { connectMany, started, work } = setUp(2_000)
+  connectMany('pod', 2_000)
+  await passStarts(2_001)
+  assert.deepEqual(
+    started,
+    Array.from({ length: 2_000 }, (_, at) => `pod ${at}`),
+  )
+  assert.ok(work.reads <= 4 * 2_000, `${work.reads} reads of indexes`)
 })
 
 test('further streams of a proxy gain no priority', async () => {
@@ -134,7 +173,9 @@ test('traffic reports wait behind a long queue, for a limited time, and only som
   const expiring = startsBeforeReport()
   clock.advance(MAX_REPORT_WAIT_MS)
   assert.equal(await expiring, 0)
+  const patient = startsBeforeReport()
+  clock.advance(2 * MINUTE_MS)
   const deferrals = Array.from({ length: 600 }, () => queue.deferReports(newCall()))
-  assert.equal(deferrals.filter((each) => each?.staysUnread).length, MAX_UNREAD_REPORT_STREAMS)
-  assert.equal(await startsBeforeReport(), 2 * START_SLOTS)
+  assert.equal(deferrals.filter((each) => each?.staysUnread).length, MAX_UNREAD_REPORT_STREAMS - 1)
+  assert.equal(await patient, 2 * START_SLOTS)
 })

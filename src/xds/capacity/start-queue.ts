@@ -5,7 +5,7 @@
 import { type Clock, type Metrics, MINUTE_MS, SECOND_MS } from '#base'
 import type { AcceptActivity, GrpcCall, GrpcError } from '#net'
 import type { InputIndexes } from '#proxy-watch'
-import { chooseRefused, chooseStart, type StartFacts, type WaitingStart } from './start-order.ts'
+import { chooseRefused, type StartFacts, StartOrder, type WaitingStart } from './start-order.ts'
 
 /** A starting stream holds the versions of all of Envoy's resources. As many streams may always wait. */
 export const START_SLOTS = 32
@@ -18,7 +18,8 @@ export const TICKS_PER_START = { usual: 4, accepting: 128 }
 export const GROWTH_MS = SECOND_MS
 /** An unread report stream holds 64 KiB in the server, and its further reports in Envoy. */
 export const MAX_UNREAD_REPORT_STREAMS = 512
-export const MAX_REPORT_WAIT_MS = MINUTE_MS
+/** Reports wait until the queue is empty. This bound is for a queue that never is, and outlasts a restart under 2,000 proxies. */
+export const MAX_REPORT_WAIT_MS = 3 * MINUTE_MS
 /** How long a stream that sends nothing, or whose config is not ready, delays the others. */
 const START_TIMEOUT_MS = SECOND_MS
 /** The same while memory is short, when further starts would only get streams evicted. */
@@ -59,7 +60,7 @@ export class StartQueue {
   readonly #dependencies: StartQueueDependencies
   /** The streams that wait or have a slot. */
   readonly #starts = new Map<GrpcCall, Start>()
-  readonly #waiting = new Set<Start>()
+  readonly #waiting = new StartOrder<Start>()
   readonly #startsOfClient = new Map<string, number>()
   /** Only one stream of each proxy has a priority. */
   readonly #rankedProxies = new Set<string>()
@@ -68,6 +69,7 @@ export class StartQueue {
   /** The round of the last stream that started for its age. */
   #round = 0
   #turn = 0
+  #arrivals = 0
   /** The greatest length since the queue was last empty. */
   #peak = { length: 0, atMs: 0 }
   #ticksSinceStart = Number.POSITIVE_INFINITY
@@ -88,7 +90,8 @@ export class StartQueue {
   wait(call: GrpcCall, client: string, isCrowded = () => false): Promise<void> {
     const own = (this.#startsOfClient.get(client) ?? 0) + 1
     const turn = Promise.withResolvers<void>()
-    const start: Start = { call, client, isCrowded, turn, round: this.#round + own, facts: undefined }
+    const round = this.#round + own
+    const start: Start = { call, client, isCrowded, turn, arrival: this.#arrivals++, round, facts: undefined }
     this.#startsOfClient.set(client, own)
     this.#starts.set(call, start)
     this.#waiting.add(start)
@@ -105,6 +108,8 @@ export class StartQueue {
     if (!start || this.#rankedProxies.has(inputs.key)) return void inputs.end()
     this.#rankedProxies.add(inputs.key)
     start.facts = { inputs, isNew }
+    this.#waiting.outdate(start)
+    inputs.onChange(() => this.#waiting.outdate(start))
   }
 
   /** Releases a stream's slot, or its place in the queue. */
@@ -141,7 +146,7 @@ export class StartQueue {
   }
 
   #refuseOne(): void {
-    const all = [...this.#waiting].slice(0, -SPARED_STREAMS)
+    const all = this.#waiting.list().slice(0, -SPARED_STREAMS)
     // A client may register many proxies, and give each a priority.
     const greedy = all.filter(({ client }) => (this.#startsOfClient.get(client) ?? 0) > this.#starts.size / 2)
     const start = chooseRefused(greedy.length > 0 ? greedy : all)
@@ -170,7 +175,7 @@ export class StartQueue {
     const { accepts, clock } = this.#dependencies
     const isAccepting = accepts?.isBusy && clock.nowMs() - this.#peak.atMs < GROWTH_MS
     if (++this.#ticksSinceStart < TICKS_PER_START[isAccepting ? 'accepting' : 'usual']) return true
-    const chosen = chooseStart(this.#waiting, this.#turn++)
+    const chosen = this.#waiting.choose(this.#turn++)
     if (!chosen) return false
     if (chosen.reason === 'oldest') this.#round = Math.max(this.#round, chosen.start.round)
     this.#ticksSinceStart = 0
