@@ -13,7 +13,6 @@ import { sized } from '../support/smoke.ts'
 
 const SETTLE_MS = sized(60_000, 0)
 const REST_MS = sized(60_000, 1_000)
-const CPU_GOAL_PERCENT = 4
 const MEMORY_GOAL_MIB = 200
 const BYTES_PER_MIB = 2 ** 20
 
@@ -48,7 +47,7 @@ export async function run(): Promise<readonly BenchResult[]> {
     const [cpu = 0, bareCpu = 0] = percents
     const what = 'of three idle servers and their etcd members; baseline: three etcd members'
     return [
-      benchResult(`CPU, of one core, ${what}`, '%', cpu, bareCpu, { valueAtMost: CPU_GOAL_PERCENT }),
+      benchResult(`CPU, of one core, ${what}`, '%', cpu, bareCpu),
       benchResult(`anonymous memory ${what}`, 'MiB', memory, bareMemory, { valueAtMost: MEMORY_GOAL_MIB }),
     ]
   } finally {

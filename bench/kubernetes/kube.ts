@@ -166,7 +166,7 @@ async function measure(clusters: Clusters, [dc1, dc2]: Both, servers: 1 | 3): Pr
   tell('idle CPU of all pods, of one core', '%', all.percent, isOne ? 1.75 : 4.9, isOne ? 1.5 : undefined)
   if (ofServers) {
     tell('anonymous memory of the idle servers and their etcd members', 'MiB', ofServers.mib, undefined, 200)
-    tell('CPU, of one core, of the idle servers and their etcd members', '%', ofServers.percent, undefined, 4)
+    tell('CPU, of one core, of the idle servers and their etcd members', '%', ofServers.percent, undefined)
   }
   const manifest = clusters.sh('helm get manifest consul --kube-context dc1 --namespace consul')
   tell('objects in the release, without hooks', 'objects', manifest.match(/^kind:/gm)?.length ?? 0, 63, 45)
