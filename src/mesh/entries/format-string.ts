@@ -91,14 +91,24 @@ export const envoyFormatVariableSyntax = lazy(
     new Map(FORMS.flatMap(([names, form]) => (names.match(/\w+/g) ?? []).map((name) => [name, form] as const))),
 )
 
-/** An escaped percent sign, a variable, or a stray percent sign. */
+/**
+ * An escaped percent sign, a variable, or a stray percent sign. Recognizing a stray one can take a scan to the end of the
+ * text, so a caller must stop at the first.
+ */
 const PERCENT = /%%|%([A-Z0-9_]+)(?:\((.*?)\))?(:\d{1,9})?%|%/g
 
 /** Returns why Envoy would reject a format string, as a reason to append to the field name. */
-export function findEnvoyFormatStringProblem(value: string): string | undefined {
+export const findEnvoyFormatStringProblem = (value: string): string | undefined => findProblem(value, 'header')
+
+/** Like findEnvoyFormatStringProblem(), for an access log. */
+export const findAccessLogFormatProblem = (value: string): string | undefined => findProblem(value, 'log')
+
+function findProblem(value: string, use: 'header' | 'log'): string | undefined {
   for (const [text, name, argument = '', length] of value.matchAll(PERCENT)) {
     if (text === '%%') continue
     if (name === undefined) return 'has a "%" that does not start an Envoy variable: write "%%" for a percent sign'
+    if (use === 'log' && name === 'PER_REQUEST_STATE')
+      return 'has the Envoy variable PER_REQUEST_STATE, which works only in headers: use "%FILTER_STATE(key:PLAIN)%"'
     const form = envoyFormatVariableSyntax().get(name)
     if (!form) return `has the unknown Envoy variable ${JSON.stringify(text)}: write "%%" for a percent sign`
     if (!form.argument.test(argument) || (length !== undefined && !form.truncates)) {
@@ -106,13 +116,6 @@ export function findEnvoyFormatStringProblem(value: string): string | undefined 
     }
   }
   return undefined
-}
-
-/** Like findEnvoyFormatStringProblem(), for an access log. Envoy knows `PER_REQUEST_STATE` only in header values. */
-export function findAccessLogFormatProblem(value: string): string | undefined {
-  return [...value.matchAll(PERCENT)].some(([, name]) => name === 'PER_REQUEST_STATE')
-    ? 'has the Envoy variable PER_REQUEST_STATE, which works only in headers: use "%FILTER_STATE(key:PLAIN)%"'
-    : findEnvoyFormatStringProblem(value)
 }
 
 /**

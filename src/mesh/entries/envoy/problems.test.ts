@@ -219,3 +219,18 @@ test('a stored extension with proxy_type protects the gateway, still protects si
   assert.ok('extension' in parseExtension(lua(old)))
   assert.partialDeepStrictEqual(write(extended(old), stored(extended(old))), extended(old))
 })
+
+test('a log format of 2 MB with unclosed variables is rejected at the first one', () => {
+  const text = '%REQ('.repeat(400_000)
+  for (const format of [{ TextFormat: text }, { JSONFormat: JSON.stringify({ a: text }) }]) {
+    const settings = ConnectProxyConfig.fromJson({ AccessLogs: { Enabled: true, ...format } }, '', {
+      unknownKeys: 'refuse',
+    })
+    const problem = findIntroducedRegistrationProblem(
+      { Kind: 'mesh-gateway', Port: 1, Proxy: settings },
+      undefined,
+      'dc1',
+    )
+    assert.match(problem ?? '', /Format has a "%" that does not start an Envoy variable/)
+  }
+})
