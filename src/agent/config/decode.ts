@@ -8,7 +8,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { parseDuration } from '#base'
 import { findRepeatedKeys, settingsMap, writtenEntries } from '#codec'
-import { ConfigProblems, configError } from './errors.ts'
+import { type ConfigProblems, configError } from './errors.ts'
 import { mergeConfigValue, overriddenKeys } from './merge.ts'
 import {
   type ConfigKeySpec,
@@ -68,8 +68,9 @@ export function decodeConfigTree(
     const spec = name === undefined ? undefined : table[name]
     const fullKey = path === '' ? (name ?? key) : `${path}.${name ?? key}`
     if (name === undefined || !spec) {
-      const nearest = suggestSimilarKey(table, key)
-      if (!isReplaced) context.problems.add(configError('CONFIG_UNKNOWN_KEY', { key: fullKey, place, nearest }))
+      const problem = () =>
+        configError('CONFIG_UNKNOWN_KEY', { key: fullKey, place, nearest: suggestSimilarKey(table, key) })
+      if (!isReplaced) context.problems.add(problem)
       continue
     }
     // Repeated checks or services are separate definitions and must not be merged.
@@ -82,7 +83,7 @@ export function decodeConfigTree(
     else if (!merges && losesValue) repeatedKeys.push({ key: fullKey, place: places })
     if (isReplaced && !merges) continue
     // An invalid value in an overwritten section counts as lost, which is only a warning.
-    const problems = isReplaced ? new ConfigProblems() : context.problems
+    const problems = isReplaced ? context.problems.ofOverwrittenSection() : context.problems
     const decoded = decodeKey(value, spec, { ...context, problems }, fullKey, place)
     if (isReplaced) for (const problem of problems.messages) repeatedKeys.push({ key: fullKey, place, problem })
     if (isReplaced) for (const each of problems.repeatedKeys) repeatedKeys.push(each)
@@ -112,7 +113,7 @@ function decodeKey(
   // An unquoted secret that consists only of digits parses as a number. Do not include that number in the error
   // message.
   const got = spec.kind === 'string' && spec.secret && typeof value === 'number' ? 'a number' : describeType(value)
-  context.problems.add(configError('CONFIG_WRONG_TYPE', { key, place, expected: EXPECTED[spec.kind], got }))
+  context.problems.add(() => configError('CONFIG_WRONG_TYPE', { key, place, expected: EXPECTED[spec.kind], got }))
   return undefined
 }
 

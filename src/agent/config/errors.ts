@@ -48,9 +48,12 @@ export const configError = errorTable({
   CONFIG_SEVERAL: {
     status: 400,
     message: (facts: { count: number; problems: readonly string[] }) =>
-      `The configuration has ${facts.count} problems:${facts.problems.map((problem) => `\n  * ${problem}`).join('')}`,
+      `The configuration has ${facts.count} problems${facts.problems.length < facts.count ? `, of which the first ${facts.problems.length} are` : ''}:${facts.problems.map((problem) => `\n  * ${problem}`).join('')}`,
   },
 })
+
+/** Further problems are only counted, because describing one can mean comparing a key with every known key. */
+const MAX_DESCRIBED_PROBLEMS = 100
 
 /** Collects configuration errors, so that startup can report all of them at once. */
 export class ConfigProblems {
@@ -58,8 +61,19 @@ export class ConfigProblems {
   /** The keys that lose a value to a repetition. Whether that is an error is known only once all files are read. */
   readonly repeatedKeys: { readonly key: string; readonly place: string; readonly problem?: string }[] = []
 
-  add(problem: HanseError): void {
-    this.#problems.push(problem)
+  #count = 0
+  #room = MAX_DESCRIBED_PROBLEMS
+
+  /** @param problem - a function if describing the problem is costly */
+  add(problem: HanseError | (() => HanseError)): void {
+    if (this.#count++ < this.#room) this.#problems.push(typeof problem === 'function' ? problem() : problem)
+  }
+
+  /** Returns a collector for a section that a repetition overwrites, whose problems become `repeatedKeys`. */
+  ofOverwrittenSection(): ConfigProblems {
+    const problems = new ConfigProblems()
+    problems.#room = this.#room - this.repeatedKeys.length
+    return problems
   }
 
   get messages(): string[] {
@@ -73,8 +87,7 @@ export class ConfigProblems {
   throwIfAny(): void {
     const [first] = this.#problems
     if (!first) return
-    if (this.#problems.length === 1) throw first
-    const problems = this.messages
-    throw configError('CONFIG_SEVERAL', { count: problems.length, problems })
+    if (this.#count === 1) throw first
+    throw configError('CONFIG_SEVERAL', { count: this.#count, problems: this.messages })
   }
 }

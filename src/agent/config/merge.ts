@@ -7,17 +7,20 @@ import { type ConfigTree, type ConfigTreeValue, describeConfigKeySource, setConf
 /** Merges `from` into `into`, in place. */
 export function mergeConfigTreeInto(into: ConfigTree, from: ConfigTree): void {
   for (const [key, value] of Object.entries(from)) {
-    into[key] = mergeConfigValue(into[key], value)
+    into[key] = mergeConfigValue(Object.hasOwn(into, key) ? into[key] : undefined, value)
     setConfigKeySource(into, key, describeConfigKeySource(from, key))
   }
 }
 
-/** Merges a key's value from a later configuration source into the key's earlier value, and returns the result. */
+/** Merges a key's value from a later configuration source into the key's earlier value, in place, and returns the result. */
 export function mergeConfigValue(before: ConfigTreeValue | undefined, value: ConfigTreeValue): ConfigTreeValue {
-  if (Array.isArray(value)) return Array.isArray(before) ? [...before, ...value] : [...value]
   if (typeof value !== 'object') return value
-  const merged: ConfigTree = {}
-  if (typeof before === 'object' && !Array.isArray(before)) mergeConfigTreeInto(merged, before)
+  if (Array.isArray(value)) {
+    const list = Array.isArray(before) ? before : []
+    for (const item of value) list.push(item)
+    return list
+  }
+  const merged = typeof before === 'object' && !Array.isArray(before) ? before : {}
   mergeConfigTreeInto(merged, value)
   return merged
 }

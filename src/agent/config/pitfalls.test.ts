@@ -142,3 +142,16 @@ test('a key that loses a value in one file is a warning', () => {
     /loses a value/,
   )
 })
+
+test('a file with 20,000 unknown keys has all of them counted, and the first 100 described', () => {
+  const text = Array.from({ length: 20_000 }, (_, at) => `log_levl${at} = 1`).join('\n')
+  assert.throws(
+    () => hcl(text),
+    (error) => {
+      const [first, second, ...others] = errorMessageOf(error).split('\n')
+      assert.equal(first, 'The configuration has 20000 problems, of which the first 100 are:')
+      assert.match(second ?? '', /"log_levl0" at .*:1: did you mean "log_level"/)
+      return others.length === 99
+    },
+  )
+})

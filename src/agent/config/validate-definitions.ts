@@ -15,8 +15,9 @@ const SCRIPT_CHECKS_DISABLED_MESSAGE =
 
 /** Validates the definitions, adding errors to `problems` and warnings to `warnings`. */
 export function validateServicesAndChecks(config: RuntimeConfig, problems: ConfigProblems, warnings: string[]): void {
+  const serviceBodies = new Set(config.services)
   const fault = (body: ServiceDefinitionBody | CheckDefinitionBody, error: unknown) => {
-    const key = config.services.includes(body) ? 'service' : 'check'
+    const key = serviceBodies.has(body) ? 'service' : 'check'
     const problem = apiError.is(error, 'SCRIPTS_DISABLED') ? SCRIPT_CHECKS_DISABLED_MESSAGE : errorMessageOf(error)
     const named = `"${String(body.Name ?? '')}": ${problem}`
     problems.add(configError('CONFIG_INVALID_VALUE', { key, place: definitionSourcePosition(body), problem: named }))

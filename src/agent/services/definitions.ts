@@ -18,7 +18,7 @@ import {
 } from '#codec'
 import { CONSUL_SERVICE_NAME, SERF_HEALTH_CHECK_ID } from '../members/member-registration.ts'
 import { localServiceError } from './errors.ts'
-import { DEFAULT_PORT_RANGES, lowestFreePort, type PortRange } from './port-ranges.ts'
+import { DEFAULT_PORT_RANGES, lowestFreePort, type PortRange, type TakenPorts } from './port-ranges.ts'
 
 const SIDECAR_CHECK_NS = 10e9
 const MAX_ID_CHARACTERS = 1_024
@@ -102,7 +102,7 @@ function taggedAddresses(
  */
 export function expandSidecarDefinition(
   definition: AgentServiceDefinition,
-  takenPorts: ReadonlySet<number>,
+  takenPorts: TakenPorts,
   portBefore?: number,
   range = DEFAULT_PORT_RANGES.sidecar,
 ): AgentServiceDefinition | undefined {
@@ -186,7 +186,7 @@ export function withSidecarPort(definition: AgentServiceDefinition, port: number
   return { ...definition, Connect: { ...definition.Connect, SidecarService } }
 }
 
-function freePort(service: string, range: PortRange, taken: ReadonlySet<number>, before: number | undefined): number {
+function freePort(service: string, range: PortRange, taken: TakenPorts, before: number | undefined): number {
   if (before !== undefined && before > 0 && !taken.has(before)) return before
   const port = lowestFreePort(range, taken)
   if (port === undefined) throw localServiceError('SIDECAR_PORTS_USED_UP', { service, ...range })

@@ -20,7 +20,9 @@ export const DEFAULT_PORT_RANGES: AssignedPortRanges = {
   expose: { first: 21_500, last: 21_755 },
 }
 
-export function lowestFreePort({ first, last }: PortRange, taken: ReadonlySet<number>): number | undefined {
+export type TakenPorts = Pick<ReadonlySet<number>, 'has'>
+
+export function lowestFreePort({ first, last }: PortRange, taken: TakenPorts): number | undefined {
   if (first === 0) return undefined
   for (let port = first; port <= last; port++) if (!taken.has(port)) return port
   return undefined

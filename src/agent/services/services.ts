@@ -3,8 +3,10 @@
  *
  * A registration is planned first, and planning detects every error. Applying a plan cannot fail.
  */
+
 import { isDeepStrictEqual } from 'node:util'
 import { type DefinitionValidationOptions, validateServiceDefinition } from '#api'
+import { lazy } from '#base'
 import type { AgentServiceDefinition, NodeService } from '#codec'
 import type { RegistrationOrigin } from './checks.ts'
 import {
@@ -113,11 +115,16 @@ export class LocalServices {
   ): AgentServiceDefinition | undefined {
     if (!definition.Connect?.SidecarService) return undefined
     const id = sidecarId(definition)
-    const ports = new Map([...this.#entries].map(([each, { service }]) => [each, service.Port]))
-    for (const [each, port] of earlierPorts) ports.set(each, port)
-    const taken = new Set(reserved)
-    for (const [each, port] of ports) if (each !== id) taken.add(port)
-    return expandSidecarDefinition(definition, taken, ports.get(id), this.#sidecarPorts)
+    // A configuration can have thousands of sidecars with ports of their own, which need no such set.
+    const taken = lazy(() => {
+      const held = [...this.#entries].map(([each, { service }]) => [each, service.Port] as const)
+      const ports = new Map([...held, ...earlierPorts])
+      ports.delete(id)
+      return new Set(ports.values())
+    })
+    const has = (port: number) => reserved?.has(port) === true || taken().has(port)
+    const before = earlierPorts.get(id) ?? this.#entries.get(id)?.service.Port
+    return expandSidecarDefinition(definition, { has }, before, this.#sidecarPorts)
   }
 
   /** Whether a definition has the same tags as the definition that it replaces. Also true for a new service. */
