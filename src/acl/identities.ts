@@ -91,20 +91,11 @@ function mergeDatacenters<T extends { readonly Datacenters: readonly string[] | 
   all: readonly T[],
   key: (one: T) => string,
 ): T[] {
-  const byKey = new Map<string, T>()
-  for (const one of all) {
-    const before = byKey.get(key(one))
-    byKey.set(
-      key(one),
-      before === undefined ? one : { ...before, Datacenters: union(before.Datacenters, one.Datacenters) },
-    )
-  }
-  return [...byKey.values()]
-}
-
-function union(left: readonly string[] | null, right: readonly string[] | null): readonly string[] | null {
-  if (left === null || right === null || left.length === 0 || right.length === 0) return null
-  return [...new Set([...left, ...right])]
+  return [...Map.groupBy(all, key).values()].flatMap(([first, ...others]) => {
+    if (first === undefined || others.length === 0) return first ?? []
+    const lists = [first, ...others].map(({ Datacenters }) => Datacenters ?? [])
+    return { ...first, Datacenters: lists.some((list) => list.length === 0) ? null : [...new Set(lists.flat())] }
+  })
 }
 
 function distinct<T>(all: readonly T[], key: (one: T) => string): T[] {

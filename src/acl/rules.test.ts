@@ -7,8 +7,15 @@ import { HanseError, seededRandom } from '#base'
 import { ACLPolicy } from '#codec'
 import { globalManagementPolicy } from './builtin.ts'
 import { compileAuthorizer } from './compile-authorizer.ts'
+import { policyNameProblem } from './names.ts'
 import { preparePolicy } from './prepare-policy.ts'
-import { MAX_RULES_CHARACTERS, NAMED_ACL_RESOURCES, parsePolicyRules, UNNAMED_ACL_RESOURCES } from './rules.ts'
+import {
+  findIgnoredRules,
+  MAX_RULES_CHARACTERS,
+  NAMED_ACL_RESOURCES,
+  parsePolicyRules,
+  UNNAMED_ACL_RESOURCES,
+} from './rules.ts'
 import type { AclObjectLookup } from './stored-objects.ts'
 import { recordedExchanges } from './testing/fixture.ts'
 
@@ -138,4 +145,20 @@ test('a new policy is rejected only if a lone CR hides some of its rules', () =>
   const prepare = (Rules: string) => preparePolicy(ACLPolicy.of({ Name: 'p', Rules }), empty, seededRandom(1))
   assert.throws(() => prepare('# a\racl = "deny"'), /lone CR/)
   assert.doesNotThrow(() => prepare('# a\r\nacl = "read"\rmesh = "read" # b\r'))
+})
+
+test('a long name costs nothing for each block or unknown key that shares it', () => {
+  const name = 'n'.repeat(200_000)
+  const blocks = Array.from({ length: 10_000 }, (_, at) => ({ policy: at % 2 ? 'read' : 'deny', x: 1 }))
+  const text = JSON.stringify({ key: { [name]: blocks } })
+  assert.deepEqual(
+    parsePolicyRules(text).named.map(({ policy }) => policy),
+    ['deny', 'read'],
+  )
+  const { unknown } = findIgnoredRules(text)
+  assert.ok(unknown.length === blocks.length && unknown.every(({ path }) => path.length < 300))
+})
+
+test('a policy name of 2 MB is rejected', () => {
+  assert.match(policyNameProblem(`${'a'.repeat(2_000_000)}!`) ?? '', /invalid Name/)
 })

@@ -50,6 +50,8 @@ export interface PolicyRules {
 /** Maximum length of a policy's rules in characters. Matches the store's size limit of 512 KB per entry. */
 export const MAX_RULES_CHARACTERS = 512 * 1024
 
+const MAX_NAME_CHARACTERS_IN_PATH = 256
+
 type RuleValue = ReturnType<typeof parseHcl>[string]
 type RuleObject = { readonly [key: string]: RuleValue }
 
@@ -145,8 +147,8 @@ function readPolicy(text: string, commentsSpanCr: boolean): Reading {
 }
 
 /** Throws, unless the occurrence is replaced: Hanse 0.4.0 stored such policies, and they must stay usable. */
-function noteInvalid(reading: Reading, { path, isReplaced }: Occurrence, what: string, problem: string): void {
-  if (!isReplaced) throw aclError('RULES_INVALID', { text: `Invalid ${what} policy: ${problem}` })
+function noteInvalid(reading: Reading, { path, isReplaced }: Occurrence, what: string, problem: () => string): void {
+  if (!isReplaced) throw aclError('RULES_INVALID', { text: `Invalid ${what} policy: ${problem()}` })
   reading.repeated.push(path)
 }
 
@@ -157,26 +159,32 @@ function readScalar(reading: Reading, resource: UnnamedAclResource, given: Occur
   if (scalars.has(resource) && scalars.get(resource) !== level) reading.repeated.push(given.path)
   if (level !== undefined) scalars.set(resource, level)
   else if (text === '') scalars.delete(resource)
-  else noteInvalid(reading, given, resource, `"${text}": must be one of read, write, deny`)
+  else noteInvalid(reading, given, resource, () => `"${text}": must be one of read, write, deny`)
 }
 
 /** Reads `{name: body}`, which has lists wherever a keyword or a name is repeated. */
 function readBlocks(reading: Reading, resource: NamedAclResource, prefix: boolean, given: Occurrence): void {
-  const problem = `the rule needs a name and a block, such as ${resource} "x" {…}`
+  const problem = () => `the rule needs a name and a block, such as ${resource} "x" {…}`
   for (const holder of listed(given.value)) {
     if (!isObject(holder)) noteInvalid(reading, given, resource, problem)
     for (const { key: name, value: bodies, isReplaced } of writtenEntries(holder)) {
+      // A list of blocks writes its name once, so the work for each block must not depend on the name's length.
+      const path = `${given.path}.${name.slice(0, MAX_NAME_CHARACTERS_IN_PATH)}`
+      const distinct = new Map<string, Levels>()
       for (const value of listed(bodies)) {
-        const block = { path: `${given.path}.${name}`, value, isReplaced: isReplaced || given.isReplaced }
-        if (isObject(value)) readBlock(reading, { resource, name, prefix }, block)
-        else noteInvalid(reading, block, resource, problem)
+        const block = { path, value, isReplaced: isReplaced || given.isReplaced }
+        if (!isObject(value)) noteInvalid(reading, block, resource, problem)
+        const levels = isObject(value) && readBlock(reading, resource, name, block)
+        if (levels) distinct.set(`${levels.policy} ${levels.intentions} ${levels.silentOnIntentions}`, levels)
       }
+      for (const levels of distinct.values()) reading.rules.named.push({ resource, name, prefix, ...levels })
     }
   }
 }
 
-function readBlock(reading: Reading, target: Omit<NamedResourceRule, 'policy'>, block: Occurrence): void {
-  const { resource, name } = target
+type Levels = Omit<NamedResourceRule, 'resource' | 'name' | 'prefix'>
+
+function readBlock(reading: Reading, resource: NamedAclResource, name: string, block: Occurrence): Levels | undefined {
   const canList = resource === 'key'
   const texts: Record<'policy' | 'intentions', string[]> = { policy: [], intentions: [] }
   for (const { key, value } of writtenEntries(block.value)) {
@@ -191,21 +199,16 @@ function readBlock(reading: Reading, target: Omit<NamedResourceRule, 'policy'>, 
     }
   }
   const [policyText, intentionsText] = [validatedText(block, 'policy'), validatedText(block, 'intentions')]
-  if (!levelOf(policyText, canList)) noteInvalid(reading, block, resource, badPolicy(resource, name, policyText))
+  if (!levelOf(policyText, canList)) noteInvalid(reading, block, resource, () => badPolicy(resource, name, policyText))
   if (resource === 'service' && intentionsText !== '' && !levelOf(intentionsText, false))
-    noteInvalid(reading, block, 'service intentions', badPolicy(resource, name, intentionsText))
+    noteInvalid(reading, block, 'service intentions', () => badPolicy(resource, name, intentionsText))
 
   const text = texts.policy.findLast((each) => levelOf(each, canList)) ?? ''
   const policy = levelOf(text, canList)
-  if (policy === undefined) return
+  if (policy === undefined) return undefined
   const intentions = intentionsLevel(texts.intentions)
   const isSilent = resource === 'service' && !intentions && text !== policy
-  reading.rules.named.push({
-    ...target,
-    policy,
-    ...(intentions && { intentions }),
-    ...(isSilent && { silentOnIntentions: true }),
-  })
+  return { policy, ...(intentions && { intentions }), ...(isSilent && { silentOnIntentions: true }) }
 }
 
 function intentionsLevel(texts: readonly string[]): AccessLevel | undefined {
