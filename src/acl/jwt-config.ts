@@ -3,7 +3,7 @@
  *
  * Source: docs/protocol/federation.md §11; the public reference of the jwt auth method.
  */
-import { isLoopback, NS_PER_MS, withoutBrackets } from '#base'
+import { findDuplicates, isLoopback, NS_PER_MS, withoutBrackets } from '#base'
 import type { ACLAuthMethod } from '#codec'
 import type { IdentitySchema } from './bindings.ts'
 import { AuthMethodConfigReader, authMethodConfigError } from './config-reader.ts'
@@ -173,7 +173,7 @@ function mappings(reader: AuthMethodConfigReader, key: string): ReadonlyMap<stri
   const names = [...mapping.values()]
   const bad = names.find((name) => !VARIABLE_NAME.test(name))
   if (bad !== undefined) throw authMethodConfigError(`Config.${key} has an invalid variable name: "${bad}"`)
-  const twice = names.find((name, index) => names.indexOf(name) !== index)
+  const twice = findDuplicates(names)[0]
   if (twice !== undefined) throw authMethodConfigError(`Config.${key} contains multiple mappings for key "${twice}"`)
   return mapping
 }

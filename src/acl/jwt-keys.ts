@@ -9,7 +9,7 @@
  * Source: RFC 7517; OpenID Connect Discovery 1.0 §4.
  */
 import { createPublicKey, type KeyObject } from 'node:crypto'
-import { type BackoffLimits, type Clock, HANSE_VERSION, HOUR_MS, MINUTE_MS } from '#base'
+import { type BackoffLimits, type Clock, HANSE_VERSION, HOUR_MS, MINUTE_MS, withoutTrailingSlashes } from '#base'
 import type { JsonObject, JsonValue } from '#codec'
 import type { HttpTransport } from './http-transport.ts'
 import { stringAtPath, tryParseJsonObject, valueAtPath } from './json-path.ts'
@@ -175,11 +175,11 @@ export class JwtKeyCache {
   }
 
   async #discover(url: string, caPem: string | undefined): Promise<{ jwksUrl: string } & Omit<JwtKeySet, 'keys'>> {
-    const base = url.replace(/\/+$/, '')
+    const base = withoutTrailingSlashes(url)
     const document = tryParseJsonObject(await this.#get(`${base}/.well-known/openid-configuration`, caPem))
     if (document === undefined) throw new Error(`"${url}" did not return a discovery document`)
     const issuer = stringAtPath(document, ['issuer'])
-    if (issuer.replace(/\/+$/, '') !== base)
+    if (withoutTrailingSlashes(issuer) !== base)
       throw new Error(`the discovery document of "${url}" specifies a different issuer: "${issuer}"`)
     const jwksUrl = stringAtPath(document, ['jwks_uri'])
     if (!jwksUrl.startsWith('https://'))

@@ -6,7 +6,7 @@
  *
  * Source: docs/protocol/federation.md §11; Kubernetes API, authentication.k8s.io/v1.
  */
-import { errorMessageOf, HANSE_VERSION, type HanseError, SECOND_MS } from '#base'
+import { errorMessageOf, HANSE_VERSION, type HanseError, SECOND_MS, withoutTrailingSlashes } from '#base'
 import type { ACLAuthMethod, ACLKubernetesPod, JsonObject } from '#codec'
 import type { IdentitySchema, LoginIdentity } from './bindings.ts'
 import { AuthMethodConfigReader, authMethodConfigError } from './config-reader.ts'
@@ -60,7 +60,7 @@ export function parseKubernetesAuthConfig(config: ACLAuthMethod['Config']): Kube
   const serviceAccountJwt = reader.text('ServiceAccountJWT').trim()
   if (serviceAccountJwt === '') throw authMethodConfigError('Config.ServiceAccountJWT is required')
   if (!COMPACT_JWT.test(serviceAccountJwt)) throw authMethodConfigError('Config.ServiceAccountJWT is not a valid JWT')
-  return { host: host.replace(/\/+$/, ''), caPem, serviceAccountJwt }
+  return { host: withoutTrailingSlashes(host), caPem, serviceAccountJwt }
 }
 
 const USERNAME = /^system:serviceaccount:([a-z0-9](?:[-a-z0-9]*[a-z0-9])?):([a-z0-9](?:[-a-z0-9.]*[a-z0-9])?)$/

@@ -4,7 +4,7 @@
  * Source: the public ACL API reference; error messages as in test/vectors/http-acl.json.
  */
 
-const POLICY_NAME = /^[A-Za-z0-9\-_]+\/?[A-Za-z0-9\-_]*$/
+const POLICY_NAME = /^[A-Za-z0-9\-_]+(?:\/[A-Za-z0-9\-_]*)?$/
 const OBJECT_NAME = /^[A-Za-z0-9\-_]+$/
 const IDENTITY_NAME = /^[a-z0-9](?:[a-z0-9\-_]*[a-z0-9])?$/
 const MAX_POLICY_NAME_LENGTH = 128

@@ -41,7 +41,7 @@ const SECRET = /^(encrypt|cloudJoin|tokens|.*token|.*key|.*secret|.*password|(pr
 /** Patterns that redact secrets inside a string, such as passwords and tokens in URLs. */
 const SECRET_PARTS = [
   [/(:\/\/[^/\s:@]*):[^/\s@]+@/g, '$1:hidden@'],
-  [/\b(\w*(?:secret|password|token|key)\w*)=[^&\s]+/gi, '$1=hidden'],
+  [/\b(?=\w*(?:secret|password|token|key))(\w+)=[^&\s]+/gi, '$1=hidden'],
 ] as const
 
 /** Returns `DebugConfig`: the runtime configuration with secrets redacted. */

@@ -4,7 +4,7 @@
  * The same rules apply to definitions in request bodies and in configuration files. The codec parses the definitions,
  * and this file checks their semantics.
  */
-import { isUnspecifiedIp, withoutBrackets } from '#base'
+import { findDuplicates, isUnspecifiedIp, withoutBrackets } from '#base'
 import {
   type AgentCheckDefinition,
   type AgentCheckType,
@@ -132,7 +132,7 @@ function namedPortProblems(where: string, ports: readonly ServicePort[]): string
       `${where}: the name ${JSON.stringify(wrong)} must be at most 63 characters of a-z, 0-9 and hyphens, and must not start or end with a hyphen`,
     )
   }
-  const twice = names.find((name, index) => names.indexOf(name) !== index)
+  const twice = findDuplicates(names)[0]
   if (twice !== undefined) problems.push(`${where}: the name ${JSON.stringify(twice)} is used twice`)
   if (ports.some(({ Port }) => Port < 1 || Port > 65_535)) problems.push(`${where}: a port must be between 1 and 65535`)
   if (ports.filter((each) => each.Default).length > 1) problems.push(`${where}: only one port can be the default`)

@@ -20,6 +20,7 @@ export {
 } from './clock.ts'
 export { closestMatch } from './closest-match.ts'
 export { type DeadlineHandle, DeadlineQueue } from './deadlines.ts'
+export { findDuplicates } from './duplicates.ts'
 export * from './durations.ts'
 export { environment } from './environment.ts'
 export {
@@ -84,6 +85,7 @@ export * from './sidecar-ports.ts'
 export { trustSystemCas } from './system-trust.ts'
 export { PerTickTaskLimiter } from './tick-budget.ts'
 export { tlsServerName } from './tls-server-name.ts'
+export { withoutTrailingSlashes } from './trailing-slashes.ts'
 export {
   BUILD_DATE,
   CONSUL_VERSION,

@@ -143,9 +143,9 @@ const GO_UNITS: ReadonlySet<string> = new Set(['ns', 'us', 'µs', 'μs', 'ms', '
 
 /** Reproduces Go's three error messages for an invalid duration, which clients display. */
 function durationProblem(text: string): string {
-  const number = /^[+-]?(?:\d+\.?\d*|\.\d+)$/
+  const number = /^[+-]?(?:\d+(?:\.\d*)?|\.\d+)$/
   if (number.test(text)) return `time: missing unit in duration ${JSON.stringify(text)}`
-  const unit = /^[+-]?(?:\d+\.?\d*|\.\d+)([^\d.]+)/.exec(text)?.[1]
+  const unit = /^[+-]?(?:\d+(?:\.\d*)?|\.\d+)([^\d.]+)/.exec(text)?.[1]
   // If the unit is valid, the problem is that the duration overflows 64 bits of nanoseconds.
   if (unit !== undefined && !GO_UNITS.has(unit))
     return `time: unknown unit ${JSON.stringify(unit)} in duration ${JSON.stringify(text)}`

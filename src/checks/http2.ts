@@ -68,7 +68,7 @@ async function overHttp2(
 ): Promise<ProbeResult> {
   const target = parseCheckAddress(address, 'tcp')
   if (typeof target === 'string') return criticalResult(target)
-  const url = `${secure ? 'https' : 'http'}://${formatHostPort(target.host.replace(/(?<=:[\da-f]*)%\w+$/i, ''), target.port)}`
+  const url = `${secure ? 'https' : 'http'}://${formatHostPort(target.host.replace(/%(?<=:[\da-f]*%)\w+$/i, ''), target.port)}`
   // Validate the URL first. For an invalid URL, Node's HTTP/2 client throws and leaves a socket without an error
   // handler, which would crash the process.
   if (!URL.canParse(url)) return criticalResult(`dial tcp: address ${address}: invalid host name`)

@@ -34,7 +34,7 @@ export const scopeOf = <A>(operation: DatacenterRoutingFields<A>, args: A): Oper
   operation.isPerDatacenter?.(args) ? 'datacenter' : operation.scope
 
 const REMOTE_NOT_FOUND_PATTERN =
-  /Cannot find \w[\w ]* to delete|^[^"]*Requested [\w ]+ does not exist: ACL not found|Intention not found$|Query not found$/
+  /Cannot find \w[\w ]{0,64} to delete|^[^"]*Requested [\w ]{1,64} does not exist: ACL not found|Intention not found$|Query not found$/
 
 const REMOTE_CONFLICT_PATTERN = /^(?:rpc error making call: )*Cannot write .* over index \d+: /s
 

@@ -222,7 +222,7 @@ function coerce(kind: string, text: string, name: string): number | boolean {
     if (FALSE.has(text)) return false
     throw coercionProblem(text, name, 'ParseBool', 'invalid syntax')
   }
-  const pattern = kind === 'float' ? /^[+-]?(?:\d+\.?\d*|\.\d+)(?:[eE][+-]?\d+)?$/ : /^[+-]?\d+$/
+  const pattern = kind === 'float' ? /^[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:[eE][+-]?\d+)?$/ : /^[+-]?\d+$/
   if (!pattern.test(text))
     throw coercionProblem(text, name, kind === 'float' ? 'ParseFloat' : 'ParseInt', 'invalid syntax')
   const number = Number(text)

@@ -6,6 +6,7 @@
  * that the entry did not have before. The same applies to invalid Envoy extensions, which earlier versions stored but
  * never sent to a proxy.
  */
+import { findDuplicates } from '#base'
 import type {
   ApiGateway,
   ConfigEntryKind,
@@ -20,7 +21,6 @@ import { parseExtension } from '../extensions/parse-extension.ts'
 import { msgpackToJsonObject } from '../opaque-config.ts'
 import type { ConfigEntrySource } from './entry-source.ts'
 import { firstNewProblem } from './envoy/new-problems.ts'
-import { findDuplicates } from './routes.ts'
 
 /** Returns the first problem that the write introduces in the entry with this kind and name. */
 export function findProblemIntroducedByWrite(

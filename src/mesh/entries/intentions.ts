@@ -1,10 +1,9 @@
 /**
  * The service-intentions config entry: which services may call a service (L4), and with which requests (L7).
  */
-import { foldCase, intentionWildcardRank, isNamespaceWildcard, isWildcardName } from '#base'
+import { findDuplicates, foldCase, intentionWildcardRank, isNamespaceWildcard, isWildcardName } from '#base'
 import type { HttpPermission, IntentionPermission, ServiceIntentions, SourceIntention } from '#codec'
 import type { EntryKindDefinition } from './kind.ts'
-import { findDuplicates } from './routes.ts'
 
 function* intentionsProblems(entry: ServiceIntentions): Generator<string> {
   yield* wildcardProblems('Name', entry.Name)

@@ -1,6 +1,7 @@
 /**
  * The service-router and service-splitter config entries: L7 routing and traffic splitting.
  */
+import { findDuplicates } from '#base'
 import type { RouteDestination, RouteHttpMatch, ServiceRouter, ServiceSplit, ServiceSplitter } from '#codec'
 import type { EntryKindDefinition } from './kind.ts'
 
@@ -59,11 +60,6 @@ function* matchProblems(route: string, http: RouteHttpMatch): Generator<string> 
   }
   for (const twice of findDuplicates(Methods ?? []))
     yield `${route} Methods contains ${JSON.stringify(twice)} more than once`
-}
-
-/** Returns the duplicate items. */
-export function findDuplicates(items: readonly string[]): string[] {
-  return items.filter((item, index) => items.indexOf(item) < index)
 }
 
 function* destinationProblems(

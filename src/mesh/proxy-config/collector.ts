@@ -3,7 +3,9 @@
  * own listeners, on a Unix socket. That listener forwards the metrics to the collector, which is treated like any other
  * upstream.
  */
+
 import { createHash } from 'node:crypto'
+import { withoutTrailingSlashes } from '#base'
 import type { UpstreamWithClusters } from './build-upstream.ts'
 import { buildUpstreamQuery, readOpaqueString, type UpstreamContext, type UpstreamQuery } from './upstreams.ts'
 
@@ -12,7 +14,7 @@ const COLLECTOR_SERVICE = 'consul-telemetry-collector'
 /** Returns the path of the Unix socket on which a proxy accepts metrics for the collector. */
 export function telemetryCollectorSocketPath(folder: string, proxyId: string): string {
   const name = createHash('sha1').update(`default_${proxyId}`).digest('base64url')
-  return `${folder.replace(/\/+$/, '')}/${name}.sock`
+  return `${withoutTrailingSlashes(folder)}/${name}.sock`
 }
 
 /** Returns the upstream query for the collector, or undefined if the proxy does not use one. */

@@ -46,9 +46,9 @@ export function gatewayBindAddresses(
   // Drop host names and port 0. A listener cannot bind to either, and one invalid listener makes Envoy reject all
   // listeners.
   const possible = all.filter(({ Address, Port }) => isIP(Address) !== 0 && Port > 0)
-  const isAt = (one: GatewayBindAddress) => (other: GatewayBindAddress) =>
-    one.Address === other.Address && one.Port === other.Port
-  return possible.filter((bind, index) => possible.findIndex(isAt(bind)) === index)
+  return [...Map.groupBy(possible, ({ Address, Port }) => `${Address} ${Port}`).values()].flatMap(
+    ([first]) => first ?? [],
+  )
 }
 
 const isTrue = (value: unknown) => value === true || value === 'true'

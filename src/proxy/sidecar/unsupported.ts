@@ -36,8 +36,8 @@ const SUPPORTED_FOR_UPSTREAMS: ReadonlySet<string> = new Set([
 const OLD_TLS: ReadonlySet<string> = new Set(['TLSv1_0', 'TLSv1_1', 'TLSv1_2'])
 /** The load balancing policies that count as supported. The sidecar always picks endpoints at random, by weight. */
 const POLICIES: ReadonlySet<string> = new Set(['', 'random', 'round_robin'])
-/** Matches an Envoy format variable in a header value. */
-const ENVOY_VARIABLE = /%[A-Z][A-Z_0-9]+(\(.*\))?%/
+/** Matches the start of an Envoy format variable in a header value. */
+const ENVOY_VARIABLE = /%[A-Z][A-Z_0-9]+[(%]/
 
 /** Closes the traffic that a required extension targets. */
 export function withoutGuardedTraffic(proxyConfig: BuiltInSidecarConfig): BuiltInSidecarConfig {
