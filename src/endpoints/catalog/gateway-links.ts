@@ -2,7 +2,7 @@
  * Maps ingress and terminating gateways to their linked services. The links come from the gateway's config entry, even
  * if the gateway is not registered.
  */
-import { foldCase } from '#base'
+import { foldCase, ObjectIdentityMemo } from '#base'
 import {
   type CheckServiceNode,
   GatewayService,
@@ -23,8 +23,6 @@ const SERVER_SERVICE_NAME = 'consul'
 const KINDS = ['ingress-gateway', 'terminating-gateway'] as const
 type GatewayKind = (typeof KINDS)[number]
 
-/** The services listed in the config entry of either gateway kind. */
-type ListedServices = readonly { readonly Name: string }[] | null
 /** Returns whether a "*" wildcard matches a service. On an ingress gateway this depends on the listener's protocol. */
 type WildcardFilter = (service: string) => boolean
 
@@ -65,22 +63,33 @@ const compare = (one: string, other: string) => (one < other ? -1 : one > other 
  */
 export function linkedGatewayNames(tx: ReadTx, kind: GatewayKind, service: string): ReadonlySet<string> {
   const wanted = foldCase(service)
-  const matches = (listed: ListedServices, fits: WildcardFilter = () => true) =>
-    listed?.some(
-      ({ Name }) => foldCase(Name) === wanted || (Name === WILDCARD && isTypicalService(tx, wanted) && fits(wanted)),
-    )
-  const found =
-    kind === 'terminating-gateway'
-      ? configEntrySourceForReads(tx)
-          .all(kind)
-          .filter(({ Services }) => matches(Services))
-      : configEntrySourceForReads(tx)
-          .all(kind)
-          .filter(({ Listeners }) =>
-            Listeners?.some(({ Services, Protocol }) => matches(Services, protocolFilter(tx, Protocol))),
-          )
+  const found = configEntrySourceForReads(tx)
+    .all(kind)
+    .filter((entry) => {
+      const { names, wildcardProtocols } = listedServicesOf(entry)
+      if (names.has(wanted)) return true
+      if (wildcardProtocols.size === 0 || !isTypicalService(tx, wanted)) return false
+      return (
+        kind === 'terminating-gateway' || wildcardProtocols.has(serviceProtocol(configEntrySourceForReads(tx), wanted))
+      )
+    })
   return new Set(found.map(({ Name }) => Name))
 }
+
+const listedServices = new ObjectIdentityMemo<{ names: ReadonlySet<string>; wildcardProtocols: ReadonlySet<string> }>()
+
+/** Indexes a gateway's entry, which is consulted once for each of its own services. */
+const listedServicesOf = (entry: IngressGateway | TerminatingGateway) =>
+  listedServices.get([entry], () => {
+    const listeners = entry.Kind === 'ingress-gateway' ? (entry.Listeners ?? []) : [{ ...entry, Protocol: '' }]
+    const listed = listeners.flatMap(({ Services, Protocol }) =>
+      (Services ?? []).map(({ Name }) => ({ Name, Protocol })),
+    )
+    return {
+      names: new Set(listed.map(({ Name }) => foldCase(Name))),
+      wildcardProtocols: new Set(listed.flatMap(({ Name, Protocol }) => (Name === WILDCARD ? [Protocol] : []))),
+    }
+  })
 
 /** Returns whether the "*" wildcard can match a service. The service must have an instance that is not a proxy. */
 const isTypicalService = (tx: ReadTx, service: string): boolean =>

@@ -91,8 +91,10 @@ const PORT = /:[\d*]*$/
  * Whether a virtual host lists a domain only as `host:port`. Such a domain never matches if
  * `ignore_port_in_host_matching` is set.
  */
-const dependsOnPort = ({ Domains }: IngressVirtualHost): boolean =>
-  Domains.some((domain) => PORT.test(domain) && !Domains.includes(domain.replace(PORT, '')))
+function dependsOnPort({ Domains }: IngressVirtualHost): boolean {
+  const all = new Set(Domains)
+  return Domains.some((domain) => PORT.test(domain) && !all.has(domain.replace(PORT, '')))
+}
 
 /**
  * Adds `host:<port>` and `host:*` for each domain. A wildcard domain gets only `host:<port>`, because Envoy allows only
