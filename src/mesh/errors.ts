@@ -28,7 +28,7 @@ export const meshError = errorTable({
     status: 500,
     message: ({ service, what, limit }: { service: string; what: string; limit: number }) =>
       `Failed to compile discovery chain "${service}": more than ${limit} ${what}`,
-    hint: () => 'reduce the number of nested splitters',
+    hint: () => 'reduce the number of routes, splits, nested splitters or failover targets',
   },
   INTENTION_INVALID: {
     status: 500,

@@ -32,7 +32,15 @@ export const newDecodeProblems = (): DecodeProblems => ({ unknown: [], errors: [
  */
 export interface LenientReadOptions extends JsonReadOptions {
   readonly problems: DecodeProblems
+  /** The structs in the lists that have been read so far. */
+  listedStructs?: number
 }
+
+/**
+ * More structs than fit into a stored entry. The JSON reader's limit on objects does not cover them, because `null` or a
+ * number also decodes to a whole struct.
+ */
+const MAX_LISTED_STRUCTS = 65_536
 
 function report(options: JsonReadOptions, text: string): void {
   if (isLenient(options)) options.problems.errors.push(text)
@@ -203,6 +211,13 @@ export const omitEmpty = <T>(kind: Kind<T>): Kind<T> => schema.jsonOmitEmpty(kin
 export function list<T>(item: Kind<T>): Kind<readonly T[] | null> {
   return lenient(schema.list(item), (json, path, options) => {
     const items: readonly unknown[] = Array.isArray(json) ? json : [json]
+    if (isLenient(options) && item.inside !== undefined) {
+      options.listedStructs = (options.listedStructs ?? 0) + items.length
+      if (options.listedStructs > MAX_LISTED_STRUCTS) {
+        report(options, `'${path}' exceeds the limit of ${MAX_LISTED_STRUCTS} objects in one value`)
+        return null
+      }
+    }
     return items.map((entry, index) => item.fromJson(entry, `${path}[${index}]`, options))
   })
 }

@@ -7,6 +7,7 @@ import type { ConfigEntrySource } from '../entries/entry-source.ts'
 import { meshError } from '../errors.ts'
 import { isL7Protocol } from '../names.ts'
 import { serviceProtocol } from './service-protocol.ts'
+import { MAX_CHAIN_BYTES, MIB, STORED_SIZE_FACTOR } from './size.ts'
 
 /** The service whose chain is compiled, and the client's overrides. */
 export interface ChainCompileRequest {
@@ -20,6 +21,8 @@ export interface ChainCompileRequest {
   /** The service's virtual IPs from the catalog; null if it has none. */
   readonly autoVirtualIps?: readonly string[] | null
   readonly manualVirtualIps?: readonly string[] | null
+  /** Applies the size limit of a write, which is lower. */
+  readonly isWrite?: boolean
 }
 
 /** Connect timeout used when the service-resolver sets none. */
@@ -34,6 +37,7 @@ export class ChainCompileContext {
     connectTimeoutNs: 0,
   }
   #protocol: string | undefined
+  #bytes = 0
 
   constructor(source: ConfigEntrySource, request: ChainCompileRequest) {
     this.source = source
@@ -80,6 +84,16 @@ export class ChainCompileContext {
     if (override === '' || override === configured) return configured
     this.effective.meshGatewayMode = override
     return override
+  }
+
+  /** Counts configuration that the chain expands to, so that an oversized chain fails before it is built. */
+  charge(bytes: number): void {
+    this.#bytes += bytes
+    if (this.#bytes > MAX_CHAIN_BYTES * (this.request.isWrite ? 1 : STORED_SIZE_FACTOR))
+      this.tooLarge(
+        'MiB of configuration once expanded for each route, split and failover target',
+        MAX_CHAIN_BYTES / MIB,
+      )
   }
 
   fail(problem: string): never {

@@ -14,6 +14,7 @@ import {
 import { LOCALITY_MODES } from '../entries/resolver.ts'
 import { type DiscoveryTargetRef, discoveryTargetId, serviceSni } from '../names.ts'
 import type { ChainCompileContext } from './context.ts'
+import { sizeOf, TARGET_BYTES } from './size.ts'
 
 /** Matches the name formats of namedPortSni() and externalDestinationSni(). */
 const RESERVED_NAME = /^(?:[^.]+\.port|destination\.[^.]+)\../
@@ -70,6 +71,7 @@ export class ResolverNodeBuilder {
   #node(id: string, target: DiscoveryTargetRef): DiscoveryGraphNode {
     const entry = target.peer === '' ? this.#context.source.get('service-resolver', target.service) : undefined
     this.#addTarget(target, entry)
+    this.#context.charge(TARGET_BYTES + sizeOf(entry?.LoadBalancer))
     const failover = entry === undefined ? [] : this.#failoverTargets(id, target, entry)
     return DiscoveryGraphNode.of({
       Type: 'resolver',
@@ -87,7 +89,7 @@ export class ResolverNodeBuilder {
 
   /** Follows redirects, then the default subset. */
   #resolve(asked: DiscoveryTargetRef): DiscoveryTargetRef {
-    const path = [discoveryTargetId(asked)]
+    const path = new Set([discoveryTargetId(asked)])
     for (let name = asked; ;) {
       if (name.peer !== '') return name
       this.#context.visit(name.service)
@@ -95,9 +97,9 @@ export class ResolverNodeBuilder {
       const next = entry?.Redirect ? redirected(name, entry.Redirect) : name
       const id = discoveryTargetId(next)
       if (id === discoveryTargetId(name)) return this.#withSubset(name, entry)
-      const circular = path.includes(id)
-      path.push(id)
-      if (circular) this.#context.fail(`detected circular resolver redirect: [${path.join(' -> ')}]`)
+      if (path.has(id)) this.#context.fail(`detected circular resolver redirect: [${[...path, id].join(' -> ')}]`)
+      path.add(id)
+      this.#context.charge(id.length)
       name = next
     }
   }
@@ -120,6 +122,7 @@ export class ResolverNodeBuilder {
     if (policy === undefined) return []
     const ids = new Set<string>()
     for (const asked of failoverNames(target, policy)) {
+      this.#context.charge(TARGET_BYTES)
       const resolved = this.#resolve(asked)
       // Calls to a subset that the target's gateways lack would fail. A default subset applies only where it is known.
       const isCarriedOver = resolved.subset === target.subset && resolved.subset === entry.DefaultSubset
@@ -143,6 +146,8 @@ export class ResolverNodeBuilder {
     const sni = name.peer === '' ? serviceSni(request.trustDomain, name) : ''
     const external = name.peer === '' ? (defaults?.ExternalSNI ?? '') : ''
     const Mode = entry?.PrioritizeByLocality?.Mode || everyone?.PrioritizeByLocality?.Mode || ''
+    const Subset = entry?.Subsets?.[name.subset] ?? ResolverSubset.of()
+    this.#context.charge(id.length + external.length + sizeOf(Subset))
     this.targets.set(
       id,
       DiscoveryTarget.of({
@@ -157,7 +162,7 @@ export class ResolverNodeBuilder {
         // Mesh gateways cannot route the SNI of an external service, so the service is dialed directly, whatever mode
         // is configured.
         MeshGateway: MeshGatewayMode.of({ Mode: external === '' ? this.#context.meshGatewayMode(mode) : '' }),
-        Subset: entry?.Subsets?.[name.subset] ?? ResolverSubset.of(),
+        Subset,
         ...(defaults === undefined ? {} : { TransparentProxy: defaults.TransparentProxy }),
         // Ignore an unknown mode: a proxy-defaults entry written by an earlier release may contain one.
         PrioritizeByLocality: LOCALITY_MODES.includes(Mode) ? { Mode } : null,

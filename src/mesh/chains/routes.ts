@@ -14,6 +14,7 @@ import {
 } from '#codec'
 import type { ChainCompileContext } from './context.ts'
 import type { ResolverNodeBuilder } from './resolvers.ts'
+import { branchesOf, routeBytes, sizeOf } from './size.ts'
 
 /** Maximum number of splits in one splitter, after flattening nested splitters. */
 export const MAX_SPLITS_PER_SPLITTER = 1024
@@ -37,14 +38,18 @@ export class RouterAndSplitterNodeBuilder {
     const { service } = this.#context.request
     this.#context.visit(service)
     const entry = this.#routesOf('service-router', service)
-    if (entry === undefined) return this.#splitterOrResolver(service)
-    const routes = (entry.Routes ?? []).map((route) =>
-      DiscoveryRoute.of({ Definition: route, NextNode: this.#next(service, route) }),
-    )
+    if (entry === undefined) return this.#route(null, this.#splitterOrResolver(service)).NextNode
+    const routes = (entry.Routes ?? []).map((route) => this.#route(route, this.#next(service, route)))
     const key = `router:${service}.default.default`
-    const rest = DiscoveryRoute.of({ Definition: catchAllRoute(service), NextNode: this.#splitterOrResolver(service) })
+    const rest = this.#route(catchAllRoute(service), this.#splitterOrResolver(service))
     this.nodes.set(key, node('router', service, { Routes: [...routes, rest] }))
     return key
+  }
+
+  #route(Definition: ServiceRoute | null, NextNode: string): DiscoveryRoute {
+    const branches = branchesOf(NextNode, (key) => this.nodes.get(key) ?? this.#resolvers.nodes.get(key))
+    this.#context.charge(routeBytes(Definition, branches))
+    return DiscoveryRoute.of({ Definition, NextNode })
   }
 
   #routesOf<K extends 'service-router' | 'service-splitter'>(kind: K, service: string) {
@@ -72,10 +77,12 @@ export class RouterAndSplitterNodeBuilder {
     if (this.#path.length >= MAX_SPLITTER_DEPTH) this.#context.tooLarge('nested splitters', MAX_SPLITTER_DEPTH)
     this.#context.visit(service)
     this.#path.push(key)
-    const splits = (entry.Splits ?? []).flatMap((split) => this.#splits(service, split))
+    const splits: DiscoverySplit[] = []
+    for (const split of entry.Splits ?? []) {
+      if (splits.push(...this.#splits(service, split)) > MAX_SPLITS_PER_SPLITTER)
+        this.#context.tooLarge('splits in one splitter', MAX_SPLITS_PER_SPLITTER)
+    }
     this.#path.pop()
-    if (splits.length > MAX_SPLITS_PER_SPLITTER)
-      this.#context.tooLarge('splits in one splitter', MAX_SPLITS_PER_SPLITTER)
     this.nodes.set(key, node('splitter', service, { Splits: splits }))
     return key
   }
@@ -90,17 +97,12 @@ export class RouterAndSplitterNodeBuilder {
     const next = direct ? this.#resolvers.nodeFor(service, split.ServiceSubset) : this.#splitterOrResolver(service)
     const nested = this.nodes.get(next)
     if (nested === undefined) return [DiscoverySplit.of({ Definition: split, Weight: split.Weight, NextNode: next })]
-    return (nested.Splits ?? []).flatMap((inner) =>
-      inner === null
-        ? []
-        : [
-            {
-              ...inner,
-              Definition: inheritHeaderModifiers(split, inner.Definition),
-              Weight: share(split.Weight, inner.Weight),
-            },
-          ],
-    )
+    return (nested.Splits ?? []).flatMap((inner) => {
+      if (inner === null) return []
+      const Definition = inheritHeaderModifiers(split, inner.Definition)
+      this.#context.charge(sizeOf(Definition))
+      return { ...inner, Definition, Weight: share(split.Weight, inner.Weight) }
+    })
   }
 }
 

@@ -25,42 +25,43 @@ type Reference = NonNullable<Listener['TLS']['Certificates']>[number]
  */
 export function bindApiGateway(source: ConfigEntrySource, gateway: ApiGateway): BoundApiGateway {
   const routes: readonly Route[] = [...source.all('http-route'), ...source.all('tcp-route')]
-  const bound = (gateway.Listeners ?? []).map((listener) => ({
-    listener,
-    routes: routes.filter(
-      (route) => referencesListener(route, gateway.Name, listener) && isCompatible(route, listener),
-    ),
-  }))
+  const bound = new Map((gateway.Listeners ?? []).map((listener): [Listener, Route[]] => [listener, []]))
+  for (const route of routes) {
+    for (const listener of listenersNamedBy(route, gateway)) {
+      if (acceptsRoute(listener, route)) bound.get(listener)?.push(route)
+    }
+  }
   const services = new Map<string, Set<Route>>()
-  for (const route of bound.flatMap((each) => each.routes)) {
+  for (const route of new Set([...bound.values()].flat())) {
     for (const service of servicesOf(route)) services.set(service, (services.get(service) ?? new Set()).add(route))
   }
   const Services = [...services].map(([service, all]): [string, Reference[]] => [service, [...all].map(referenceTo)])
   return BoundApiGateway.of({
     Name: gateway.Name,
     Services: Services.length === 0 ? null : Object.fromEntries(Services),
-    Listeners: bound.map((each) => ({
-      Name: each.listener.Name,
-      Routes: each.routes.map(referenceTo),
-      Certificates: (each.listener.TLS.Certificates ?? []).filter((named) => certificateExists(source, named)),
+    Listeners: (gateway.Listeners ?? []).map((listener) => ({
+      Name: listener.Name,
+      Routes: (bound.get(listener) ?? []).map(referenceTo),
+      Certificates: (listener.TLS.Certificates ?? []).filter((named) => certificateExists(source, named)),
     })),
   })
 }
 
 const referenceTo = ({ Kind, Name }: Route): Reference => ({ Kind, Name, SectionName: '' })
 
-/** Whether a route references the listener or the whole gateway. */
-function referencesListener({ Parents }: Route, gateway: string, listener: Listener): boolean {
-  return (Parents ?? []).some(
-    ({ Kind, Name, SectionName }) =>
-      (Kind === '' || Kind === 'api-gateway') &&
-      foldCase(Name) === foldCase(gateway) &&
-      (SectionName === '' || SectionName === listener.Name),
+/** Returns the listeners of a gateway that a route references, by their names or through the whole gateway. */
+export function listenersNamedBy({ Parents }: Route, gateway: ApiGateway): readonly Listener[] {
+  const name = foldCase(gateway.Name)
+  const own = (Parents ?? []).filter(
+    ({ Kind, Name }) => (Kind === '' || Kind === 'api-gateway') && foldCase(Name) === name,
   )
+  if (own.length === 0) return []
+  const sections = new Set(own.map(({ SectionName }) => SectionName))
+  return (gateway.Listeners ?? []).filter(({ Name }) => sections.has('') || sections.has(Name))
 }
 
 /** Whether the listener accepts the route's protocol and at least one of the route's hostnames. */
-function isCompatible(route: Route, { Protocol, Hostname }: Listener): boolean {
+export function acceptsRoute({ Protocol, Hostname }: Listener, route: Route): boolean {
   if (route.Kind === 'tcp-route') return Protocol === 'tcp'
   const hosts = route.Hostnames ?? []
   return (

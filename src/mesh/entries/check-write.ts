@@ -2,8 +2,14 @@
  * Validates a config entry write against everything that depends on the entry: discovery chains that reach the service,
  * its L7 intentions, and the gateways that expose it. A write that would leave any of them invalid is rejected.
  */
-import { canonicalHost, formatHostPort, HanseError, isWildcardName } from '#base'
-import { type ConfigEntry, type ConfigEntryKind, configEntryName } from '#codec'
+import { canonicalHost, formatHostPort, HanseError, isWildcardName, ObjectIdentityMemo } from '#base'
+import {
+  type CompiledDiscoveryChain,
+  type ConfigEntry,
+  type ConfigEntryKind,
+  configEntryName,
+  type IngressGateway,
+} from '#codec'
 import { compileServiceChain, declaredL7Ports } from '../chains/port-chains.ts'
 import { inheritsProtocol, withoutInheritedProtocols } from '../chains/service-protocol.ts'
 import { destinationNamespaceOf } from '../destinations.ts'
@@ -12,8 +18,10 @@ import { isL7Protocol } from '../names.ts'
 import { findProblemIntroducedByWrite } from './consul-validation.ts'
 import { deepFreeze } from './deep-freeze.ts'
 import { addressRangeOf, mayCompete, sortedRangesOf } from './destination-ranges.ts'
+import { findEntrySizeProblem } from './entry-size.ts'
 import { type ConfigEntryChange, type ConfigEntrySource, overlayConfigEntryChange } from './entry-source.ts'
 import { findIntroducedEnvoyProblem } from './envoy/new-problems.ts'
+import { findGatewaySizeProblem } from './gateway-writes.ts'
 import { normalizeAndHashEntry } from './normalize.ts'
 import { findUnenforceableProtections } from './unenforceable.ts'
 import { validateEntry } from './validate.ts'
@@ -45,6 +53,7 @@ export function validateConfigEntryWrite(
   checkPermissive(source, stored)
   const change = { kind: stored.Kind, name: configEntryName(stored), entry: stored }
   const problem =
+    findEntrySizeProblem(stored, source.get(change.kind, change.name)) ??
     findProblemIntroducedByWrite(source, overlayConfigEntryChange(source, change), change) ??
     findIntroducedEnvoyProblem(stored, source.get(change.kind, change.name), datacenter, findTolerated?.(stored)) ??
     takeoverProblem(source, stored)
@@ -132,13 +141,25 @@ export function validateConfigEntryChange(
 
 function checkDependents(before: ConfigEntrySource, change: ConfigEntryChange, datacenter: string): void {
   const after = overlayConfigEntryChange(before, change)
-  const protocolOf = protocolsIn(after, datacenter)
+  const protocolOf = protocolsIn(after, datacenter, before)
   // A port can lose its protocol at any time. That must not block an edit, which may add a deny.
   if (change.kind === 'service-intentions' && !hasPermissions(before, change.name))
     checkIntentions(after, change.name, protocolOf)
   if (change.kind === 'ingress-gateway') checkIngress(after, change.name, undefined, protocolOf, datacenter)
   const services = affectedServices(before, after, change)
-  if (services.length === 0) return
+  if (services.length > 0) checkServices(before, change, services, protocolOf, datacenter)
+  const problem = findGatewaySizeProblem(before, change, new Set(services), datacenter)
+  if (problem !== undefined) throw meshError('ENTRY_INVALID', { problem, kind: change.kind, name: change.name })
+}
+
+function checkServices(
+  before: ConfigEntrySource,
+  change: ConfigEntryChange,
+  services: readonly string[],
+  protocolOf: ProtocolOf,
+  datacenter: string,
+): void {
+  const after = overlayConfigEntryChange(before, change)
   const protocolBefore = protocolsIn(before, datacenter)
   /**
    * Runs a check, but ignores a failure that also occurred before the change. An entry that was already invalid when it
@@ -156,10 +177,10 @@ function checkDependents(before: ConfigEntrySource, change: ConfigEntryChange, d
     })
   }
   const changed = new Set(services)
-  for (const { Name, Listeners } of after.all('ingress-gateway')) {
-    const behind = new Set((Listeners ?? []).flatMap(({ Services }) => (Services ?? []).map((each) => each.Name)))
-    for (const service of [...behind].filter((each) => changed.has(each))) {
-      rejectNewFailure((source, protocols) => checkIngress(source, Name, service, protocols, datacenter))
+  for (const gateway of after.all('ingress-gateway')) {
+    for (const service of listenerProtocolsOf(gateway).keys()) {
+      if (!changed.has(service)) continue
+      rejectNewFailure((source, protocols) => checkIngress(source, gateway.Name, service, protocols, datacenter))
     }
   }
 }
@@ -186,15 +207,23 @@ function failureOf(check: () => void): HanseError | undefined {
 /**
  * Returns a memoized function that looks up a service's protocol. The function compiles the service's discovery chain,
  * so it throws if the chain is invalid.
+ *
+ * @param before - a chain that exceeds the size limit of a write in these entries may continue to
  */
-function protocolsIn(source: ConfigEntrySource, datacenter: string): ProtocolOf {
+function protocolsIn(source: ConfigEntrySource, datacenter: string, before = source): ProtocolOf {
   const protocols = new Map<string, string>()
-  return (service) => {
-    const protocol =
-      protocols.get(service) ?? compileServiceChain(source, { service, datacenter, trustDomain: '' }).Protocol
-    protocols.set(service, protocol)
-    return protocol
+  const compile = (service: string): CompiledDiscoveryChain => {
+    const request = { service, datacenter, trustDomain: '' }
+    try {
+      return compileServiceChain(source, { ...request, isWrite: true })
+    } catch (error) {
+      if (!meshError.is(error, 'CHAIN_TOO_LARGE')) throw error
+      const earlier = failureOf(() => compileServiceChain(before, { ...request, isWrite: true }))
+      if (earlier?.message !== error.message) throw error
+      return compileServiceChain(source, request)
+    }
   }
+  return (service) => protocols.getOrInsertComputed(service, () => compile(service).Protocol)
 }
 
 /** Maps each service to the services whose entries reference it. */
@@ -270,6 +299,18 @@ const isValidAsTcp = (source: ConfigEntrySource, service: string, datacenter: st
   inheritsProtocol(source, service) &&
   !failureOf(() => protocolsIn(withoutInheritedProtocols(source), datacenter)(service))
 
+const listenerProtocols = new ObjectIdentityMemo<ReadonlyMap<string, ReadonlySet<string>>>()
+
+/** Maps each service of an ingress gateway to the protocols of its listeners. */
+const listenerProtocolsOf = (gateway: IngressGateway) =>
+  listenerProtocols.get([gateway], () => {
+    const protocols = new Map<string, Set<string>>()
+    for (const { Protocol, Services } of gateway.Listeners ?? []) {
+      for (const { Name } of Services ?? []) if (Name !== '*') protocols.getOrInsert(Name, new Set()).add(Protocol)
+    }
+    return protocols
+  })
+
 function checkIngress(
   source: ConfigEntrySource,
   gateway: string,
@@ -277,9 +318,11 @@ function checkIngress(
   protocolOf: ProtocolOf,
   datacenter: string,
 ): void {
-  for (const { Protocol, Services } of source.get('ingress-gateway', gateway)?.Listeners ?? []) {
-    for (const { Name } of Services ?? []) {
-      if (Name === '*' || (only !== undefined && only !== Name)) continue
+  const entry = source.get('ingress-gateway', gateway)
+  if (!entry) return
+  const byService = listenerProtocolsOf(entry)
+  for (const Name of only === undefined ? byService.keys() : [only]) {
+    for (const Protocol of byService.get(Name) ?? []) {
       const protocol = protocolOf(Name)
       if (protocol === Protocol || (Protocol === 'tcp' && isValidAsTcp(source, Name, datacenter))) continue
       const mainPorts = declaredL7Ports(source, Name).filter(({ Default }) => Default)

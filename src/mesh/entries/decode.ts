@@ -8,6 +8,11 @@ import { meshError } from '../errors.ts'
 import { formatMultiError } from './multierror.ts'
 
 export const MAX_LISTED_PROBLEMS = 50
+/** A problem quotes its path, whose map keys are users' text. */
+const MAX_PROBLEM_CHARACTERS = 1_024
+
+const listed = (problems: readonly string[]): string[] =>
+  problems.slice(0, MAX_LISTED_PROBLEMS).map((problem) => problem.slice(0, MAX_PROBLEM_CHARACTERS))
 
 /**
  * Decodes the JSON body of PUT /v1/config.
@@ -54,12 +59,12 @@ export function decodeEntryValue(
 
 function throwIfInvalid({ unknown, conflicts, ...problems }: DecodeProblems): void {
   const errors = [...problems.errors, ...problems.fractions]
-  if (conflicts.length > 0) fail(formatMultiError(conflicts.slice(0, MAX_LISTED_PROBLEMS)))
+  if (conflicts.length > 0) fail(formatMultiError(listed(conflicts)))
   if (errors.length > 0) {
-    const shown = errors.slice(0, MAX_LISTED_PROBLEMS).sort()
+    const shown = listed(errors).sort()
     fail(`${errors.length} error(s) decoding:\n\n${shown.map((error) => `* ${error}`).join('\n')}`)
   }
-  if (unknown.length > 0) fail(formatMultiError(unknown.slice(0, MAX_LISTED_PROBLEMS).sort().map(unknownKey)))
+  if (unknown.length > 0) fail(formatMultiError(listed(unknown).sort().map(unknownKey)))
 }
 
 const ENTERPRISE_KEYS: Readonly<Record<string, string>> = { namespace: 'namespaces', partition: 'partitions' }

@@ -5,15 +5,12 @@
 import { foldCase, ObjectIdentityMemo } from '#base'
 import type { KubernetesListener, KubernetesRoute } from '#codec'
 import { hostnamePatternMatches } from '../entries/bind-api-gateways.ts'
+import { MAX_GATEWAY_ROUTE_BYTES } from '../entries/gateway-size.ts'
 import { estimateRouteBytesPerHost } from './envoy-problems.ts'
 import { routeTraitsOf } from './route-kinds.ts'
 import { compareRoutesOldestFirst } from './route-table.ts'
 
-/**
- * Size limit for the Envoy configuration of all of a gateway's routes. It is enough for tens of thousands of ordinary
- * matches.
- */
-export const MAX_GATEWAY_ROUTE_BYTES = 32 * 1024 * 1024
+export { MAX_GATEWAY_ROUTE_BYTES }
 
 /**
  * The cost of each hostname of a TLSRoute: a filter chain, and a pattern that Envoy tries on new connections. It limits a

@@ -4,6 +4,7 @@
  * An http-route uses the splitter and resolver of each backend service, and takes the place of that service's router.
  * The rules do not compile directly to the route model, because the HTTP API serves this chain in the proxy config.
  */
+import { ObjectIdentityMemo } from '#base'
 import {
   CompiledDiscoveryChain,
   DiscoveryGraphNode,
@@ -18,6 +19,7 @@ import {
   ServiceSplit,
 } from '#codec'
 import { inheritHeaderModifiers } from '../chains/routes.ts'
+import { firstChainNodeAfterRouter } from '../entries/gateway-size.ts'
 import { entryRuleJwtRequirements } from '../gateway-api/access.ts'
 import type { ResolvedUpstream } from './types.ts'
 import { scaleWeights } from './weights.ts'
@@ -26,6 +28,8 @@ import { scaleWeights } from './weights.ts'
 export type HttpRouteEntryRule = NonNullable<HttpRoute['Rules']>[number]
 type Match = NonNullable<HttpRouteEntryRule['Matches']>[number]
 type Filters = Pick<HttpRouteEntryRule, 'Filters' | 'ResponseFilters'>
+
+const upstreamsById = new ObjectIdentityMemo<ReadonlyMap<string, ResolvedUpstream>>()
 
 /**
  * Builds the synthetic upstream for a host.
@@ -37,10 +41,10 @@ export function buildVirtualHostUpstream(
   rules: readonly HttpRouteEntryRule[],
   services: readonly ResolvedUpstream[],
 ): ResolvedUpstream {
-  const byName = new Map(services.map((service) => [service.ID, service]))
+  const byName = upstreamsById.get([services], () => new Map(services.map((service) => [service.ID, service])))
   const named = new Set(rules.flatMap(({ Services }) => (Services ?? []).map(({ Name }) => Name)))
   const behind = [...named].flatMap((name) => byName.get(name) ?? [])
-  const nodes = new Map(behind.flatMap(({ Chain }) => Object.entries(Chain.Nodes ?? {})))
+  const nodes = new Map(behind.flatMap(nodesAfterRouter))
   const routes = rules.flatMap((rule, index) => {
     const { next, own } = nextNode(`splitter:${id}:${index}`, rule, byName, nodes)
     const Destination = destinationOf(own ? [rule, own] : [rule])
@@ -66,7 +70,14 @@ export function buildVirtualHostUpstream(
       StartNode: start,
       Nodes: Object.fromEntries(nodes),
     }),
-    ClusterOfNode: Object.assign({}, ...behind.map(({ ClusterOfNode }) => ClusterOfNode)),
+    ClusterOfNode: Object.fromEntries(
+      behind.flatMap((service) =>
+        nodesAfterRouter(service).flatMap(([key]) => {
+          const cluster = service.ClusterOfNode[key]
+          return cluster === undefined ? [] : [[key, cluster]]
+        }),
+      ),
+    ),
     Splits: [],
     Limits: { MaxConnections: 0, MaxPendingRequests: 0, MaxConcurrentRequests: 0 },
     Config: {},
@@ -75,10 +86,14 @@ export function buildVirtualHostUpstream(
   }
 }
 
-/** Returns the first node of a service's chain after its router. */
-export function firstChainNodeAfterRouter({ Chain }: Pick<ResolvedUpstream, 'Chain'>): string {
-  const start = Chain.Nodes?.[Chain.StartNode]
-  return start?.Type === 'router' ? (start.Routes?.at(-1)?.NextNode ?? '') : Chain.StartNode
+export { firstChainNodeAfterRouter }
+
+/** Returns the nodes of a service's chain that a rule can reach. Each host has a copy of them. */
+function nodesAfterRouter(service: ResolvedUpstream): [string, DiscoveryGraphNode | null][] {
+  const { Nodes } = service.Chain
+  const first = firstChainNodeAfterRouter(service)
+  const keys = [first, ...(Nodes?.[first]?.Splits ?? []).flatMap((split) => split?.NextNode ?? [])]
+  return keys.flatMap((key) => (Nodes?.[key] ? [[key, Nodes[key]]] : []))
 }
 
 /**

@@ -11,11 +11,13 @@ import { wildcardAddress } from '#base'
 import type { ApiGateway, HttpRoute, Node, TcpRoute } from '#codec'
 import { bindApiGateway, hostnamePatternMatches, intersectHostnames } from '../entries/bind-api-gateways.ts'
 import type { ConfigEntrySource } from '../entries/entry-source.ts'
+import { GatewaySizeEstimator } from '../entries/gateway-size.ts'
 import { commonCipherSuites, findApiGatewayPortConflict } from '../entries/unenforceable.ts'
 import type { ListenerTokens } from '../gateway-api/access.ts'
 import { buildVirtualHostUpstream, type HttpRouteEntryRule } from './api-gateway-chain.ts'
 import { backendUpstreamQuery, type IngressPlan, virtualHostDomains, withoutDuplicateDomains } from './build-ingress.ts'
 import type { IngressCertificate, IngressListenerConfig, IngressTls, IngressVirtualHost } from './edge-gateway-types.ts'
+import { GATEWAY_TOO_LARGE, selectOversized } from './gateway-budget.ts'
 import type { UpstreamContext, UpstreamQuery } from './upstreams.ts'
 
 type Listener = NonNullable<ApiGateway['Listeners']>[number]
@@ -71,7 +73,9 @@ export function planApiGateway(inputs: ApiGatewayInputs): IngressPlan {
   const Address = proxy.Address || wildcardAddress(node.Address)
   const queries = new Map<string, UpstreamQuery>()
   const addQuery = (service: string, id: string) => queries.set(id, backendUpstreamQuery(inputs, service, id))
-  const rules = new Map<string, readonly HttpRouteEntryRule[]>()
+  const routed = new Map<string, RoutedHost & { readonly listener: Listener }>()
+  const withoutChains = new GatewaySizeEstimator(() => undefined)
+  const oversized = selectOversized(listeners, ({ listener, http }) => withoutChains.apiListener(listener, http))
   const unsupported: string[] = []
   const opened = [...Map.groupBy(listeners, ({ listener }) => listener.Port)].flatMap(
     ([Port, together]): IngressListenerConfig[] => {
@@ -79,7 +83,8 @@ export function planApiGateway(inputs: ApiGatewayInputs): IngressPlan {
       const Protocol = listener.Protocol
       const same = together.filter((each) => each.listener.Protocol === Protocol)
       if (same.length < together.length) unsupported.push(`port ${Port} with several protocols`)
-      const conflict = findApiGatewayPortConflict(same.map((each) => each.listener))
+      const isOversized = same.some((each) => oversized.has(each))
+      const conflict = isOversized ? GATEWAY_TOO_LARGE : findApiGatewayPortConflict(same.map((each) => each.listener))
       if (conflict) {
         unsupported.push(`port ${Port} is closed: ${conflict}`)
         return []
@@ -95,10 +100,13 @@ export function planApiGateway(inputs: ApiGatewayInputs): IngressPlan {
         addQuery(service.Name, Name)
         return [{ ...common, Name, Hosts: [hostOf(Name, [])] }]
       }
-      const hosts = same.flatMap((each) => ownedHosts(proxy.Service, each, same))
-      for (const { id, all } of hosts) {
-        rules.set(id, all)
-        for (const { Services } of all) for (const { Name } of Services ?? []) addQuery(Name, Name)
+      const hostsOfPort = new Map(same.map((each) => [each, hostsOf(proxy.Service, each)]))
+      const hosts = same.flatMap((each) =>
+        ownedHosts(proxy.Service, each, hostsOfPort).map((host) => ({ ...host, listener: each.listener })),
+      )
+      for (const host of hosts) routed.set(host.id, host)
+      for (const { Services } of rulesOf([...new Set(hosts.flatMap(({ routes }) => routes))])) {
+        for (const { Name } of Services ?? []) addQuery(Name, Name)
       }
       const Hosts = hosts.map(({ id, host, JWT }) => ({
         ...hostOf(id, virtualHostDomains([host], Port)),
@@ -112,7 +120,14 @@ export function planApiGateway(inputs: ApiGatewayInputs): IngressPlan {
     listeners: opened,
     certificates: [...certificates.values()],
     queries: [...queries.values()],
-    compose: (built) => [...rules].map(([id, all]) => buildVirtualHostUpstream(id, all, built)),
+    hostBytes(id, estimator) {
+      const host = routed.get(id)
+      return host?.routes.reduce((sum, route) => sum + estimator.routeHost(route, host.listener), 0) ?? 0
+    },
+    compose: (built, omitted) =>
+      [...routed].flatMap(([id, { routes }]) =>
+        omitted?.has(id) ? [] : buildVirtualHostUpstream(id, rulesOf(routes), built),
+      ),
     unsupported,
   }
 }
@@ -121,11 +136,13 @@ const hostOf = (Name: string, Domains: readonly string[]): IngressVirtualHost =>
   ...{ Name, Domains, Upstream: Name, RequestHeaders: null, ResponseHeaders: null },
 })
 
+const rulesOf = (routes: readonly HttpRoute[]): HttpRouteEntryRule[] => routes.flatMap(({ Rules }) => Rules ?? [])
+
 interface RoutedHost {
   /** Identifies the host within the gateway, in Consul's format. */
   readonly id: string
   readonly host: string
-  readonly all: readonly HttpRouteEntryRule[]
+  readonly routes: readonly HttpRoute[]
   readonly JWT?: ListenerTokens | undefined
 }
 
@@ -136,47 +153,51 @@ const hostnameOf = ({ listener }: BoundListener): string => listener.Hostname ||
  * listener claims its hostname even if it has no route for that hostname. Requests for such a hostname get a 404
  * instead of reaching the routes of a wildcard listener.
  */
-function ownedHosts(gateway: string, bound: BoundListener, ofPort: readonly BoundListener[]): readonly RoutedHost[] {
+function ownedHosts(
+  gateway: string,
+  bound: BoundListener,
+  ofPort: ReadonlyMap<BoundListener, readonly RoutedHost[]>,
+): readonly RoutedHost[] {
   const own = hostnameOf(bound)
-  const others = ofPort.map(hostnameOf)
+  const others = [...ofPort.keys()].map(hostnameOf)
   const narrower = others.filter((other) => hostnamePatternMatches(own, other) && !hostnamePatternMatches(other, own))
-  const hosts = hostsOf(gateway, bound).filter(
+  const hosts = (ofPort.get(bound) ?? []).filter(
     ({ host }) => !narrower.some((other) => hostnamePatternMatches(other, host)),
   )
   const hasBroader = others.some((other) => hostnamePatternMatches(other, own) && !hostnamePatternMatches(own, other))
-  const isRouted = ofPort.some(
-    (each) =>
+  if (!hasBroader) return hosts
+  const isRouted = [...ofPort].some(
+    ([each, itsHosts]) =>
       hostnamePatternMatches(hostnameOf(each), own) &&
       hostnamePatternMatches(own, hostnameOf(each)) &&
-      hostsOf(gateway, each).some(({ host }) => hostnamePatternMatches(host, own)),
+      itsHosts.some(({ host }) => hostnamePatternMatches(host, own)),
   )
-  if (!hasBroader || isRouted) return hosts
-  return [...hosts, { id: hostId(gateway, bound.listener, own), host: own, all: [] }]
+  if (isRouted) return hosts
+  return [...hosts, { id: hostId(gateway, bound.listener, own), host: own, routes: [] }]
 }
 
 const hostId = (gateway: string, { Name }: Listener, host: string): string =>
   `${gateway}-${Name}-${crc32(host).toString(16)}`
 
-/** Returns a listener's hosts, each with the rules of all routes for that host. */
+/** Returns a listener's hosts, each with all routes for that host. */
 function hostsOf(gateway: string, { listener, http }: BoundListener): readonly RoutedHost[] {
   const own = listener.Hostname || '*'
   const routed = http.flatMap((route) => {
     const named = route.Hostnames?.length ? route.Hostnames : [own]
     const here = named.flatMap((host) => intersectHostnames(own, host) ?? [])
-    return [...new Set(here.map((host) => host.toLowerCase()))].map((host) => ({ host, rules: route.Rules ?? [] }))
+    return [...new Set(here.map((host) => host.toLowerCase()))].map((host) => ({ host, route }))
   })
   const [override, byDefault] = [listener.Override?.JWT, listener.Default?.JWT]
   const JWT =
     override || byDefault ? { Override: override ? [override] : [], Default: byDefault ? [byDefault] : [] } : undefined
   const ids = new Set<string>()
-  return [...Map.groupBy(routed, ({ host }) => host)].map(([host, routes]) => {
-    const all = routes.flatMap(({ rules }) => rules)
+  return [...Map.groupBy(routed, ({ host }) => host)].map(([host, all]) => {
     const short = hostId(gateway, listener, host)
     // CRC-32 collisions are easy to craft. If two hosts have the same checksum, they still need distinct IDs so that
     // neither gets the other's routes.
     const id = ids.has(short) ? `${short}~${host}` : short
     ids.add(id)
-    return { id, host, all, JWT }
+    return { id, host, routes: all.map(({ route }) => route), JWT }
   })
 }
 

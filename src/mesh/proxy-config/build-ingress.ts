@@ -1,12 +1,14 @@
 /**
  * Builds the proxy config of an ingress or API gateway, and the upstream queries for its backend services.
  */
-import type { MeshConfigEntry, MsgpackValue, Node } from '#codec'
+import { HttpRoute, type MeshConfigEntry, type MsgpackValue, type Node } from '#codec'
 import { readClientAddressSettings } from '../entries/client-address.ts'
 import { deepFreeze } from '../entries/deep-freeze.ts'
+import { GatewaySizeEstimator } from '../entries/gateway-size.ts'
 import { gatewayRateLimits } from '../entries/rate-limits.ts'
 import { appliesToProxyKind } from '../extensions/parse-extension.ts'
 import { mergeOpaqueConfigs, msgpackToJsonObject } from '../opaque-config.ts'
+import { buildVirtualHostUpstream } from './api-gateway-chain.ts'
 import {
   distinctClusters,
   meshTlsSettings,
@@ -21,6 +23,7 @@ import type {
   IngressListenerConfig,
   IngressVirtualHost,
 } from './edge-gateway-types.ts'
+import { GATEWAY_TOO_LARGE, selectOversized } from './gateway-budget.ts'
 import { inboundHttpSettings } from './inbound-http.ts'
 import type { ProxyLeafCertificate, ResolvedUpstream } from './types.ts'
 import type { UpstreamContext, UpstreamQuery } from './upstreams.ts'
@@ -35,8 +38,10 @@ export interface IngressPlan {
   /** The `Meta` of the config entry or record that defines the listeners. */
   readonly meta?: Readonly<Record<string, string>> | null | undefined
   readonly queries: readonly UpstreamQuery[]
-  /** Derives additional upstreams from the upstreams that were built for `queries`. */
-  readonly compose?: (built: readonly ResolvedUpstream[]) => readonly ResolvedUpstream[]
+  /** Estimates the size of an L7 host by the ID of its upstream. Absent if the plan has applied the size limit itself. */
+  readonly hostBytes?: (upstream: string, estimator: GatewaySizeEstimator) => number
+  /** Derives additional upstreams, except the `omitted` IDs, from the upstreams that were built for `queries`. */
+  readonly compose?: (built: readonly ResolvedUpstream[], omitted?: ReadonlySet<string>) => readonly ResolvedUpstream[]
   readonly unsupported: readonly string[]
 }
 
@@ -53,10 +58,36 @@ export interface IngressConfigInputs extends UpstreamContext {
   readonly mesh: MeshConfigEntry | undefined
 }
 
+/** The upstream of the hosts that exceed the size limit. No service can have this name. */
+const OVERSIZED_UPSTREAM = '?oversized'
+const MAX_NAMED_HOSTS = 5
+
+/** Composes a plan's upstreams. A host beyond the size limit responds with 500, so that no other host gets its requests. */
+function withinSizeLimit({ listeners, hostBytes, compose }: IngressPlan, built: readonly ResolvedUpstream[]) {
+  const chains = new Map(built.map(({ ID, Chain }) => [ID, Chain]))
+  const estimator = new GatewaySizeEstimator((service) => chains.get(service))
+  const hosts = hostBytes ? listeners.flatMap(({ Protocol, Hosts }) => (Protocol === 'tcp' ? [] : Hosts)) : []
+  const oversized = selectOversized(hosts, ({ Upstream }) => hostBytes?.(Upstream, estimator) ?? 0)
+  const upstreams = [...built, ...(compose?.(built, new Set([...oversized].map(({ Upstream }) => Upstream))) ?? [])]
+  if (oversized.size === 0) return { listeners, upstreams, unsupported: [] }
+  const withoutBackends = HttpRoute.fromJson({ Rules: [{}] }, '', { unknownKeys: 'refuse' }).Rules ?? []
+  const failing = (host: IngressVirtualHost) => ({ ...host, Upstream: OVERSIZED_UPSTREAM })
+  const names = [...new Set([...oversized].map(({ Domains }) => JSON.stringify(Domains[0])))].slice(0, MAX_NAMED_HOSTS)
+  return {
+    listeners: listeners.map((listener) => ({
+      ...listener,
+      Hosts: listener.Hosts.map((host) => (oversized.has(host) ? failing(host) : host)),
+    })),
+    upstreams: [...upstreams, buildVirtualHostUpstream(OVERSIZED_UPSTREAM, withoutBackends, [])],
+    unsupported: [`${oversized.size} hosts respond with 500, such as ${names.join(', ')}: ${GATEWAY_TOO_LARGE}`],
+  }
+}
+
 /** Builds the frozen proxy config of an ingress or API gateway. */
 export function buildIngressConfig(inputs: IngressConfigInputs): IngressConfig {
   const { kind, proxy, node, datacenter, trustDomain, defaults, plan, leaf } = inputs
   const own = inputs.upstreams.map(({ upstream }) => upstream)
+  const limited = withinSizeLimit(plan, own)
   const hasExtensions = kind === 'api-gateway'
   const { settings: ClientAddress, problems } = readClientAddressSettings(plan.meta)
   const RateLimits = gatewayRateLimits(defaults.RateLimits)
@@ -76,11 +107,16 @@ export function buildIngressConfig(inputs: IngressConfigInputs): IngressConfig {
     AccessLogs: resolveAccessLogSettings(inputs),
     Extensions: hasExtensions ? resolveEnvoyExtensions(inputs, (each) => appliesToProxyKind(each, kind)) : [],
     Config: msgpackToJsonObject(mergeOpaqueConfigs(defaults.ProxyConfig, proxy.Proxy.Config)),
-    Unsupported: [...plan.unsupported, ...problems, ...(hasExtensions ? [] : unsupportedExtensions(kind, defaults))],
-    Listeners: plan.listeners,
+    Unsupported: [
+      ...plan.unsupported,
+      ...limited.unsupported,
+      ...problems,
+      ...(hasExtensions ? [] : unsupportedExtensions(kind, defaults)),
+    ],
+    Listeners: limited.listeners,
     Certificates: plan.certificates,
     ...(plan.clientCertificate ? { ClientCertificate: plan.clientCertificate } : {}),
-    Upstreams: [...own, ...(plan.compose?.(own) ?? [])],
+    Upstreams: limited.upstreams,
     Clusters: distinctClusters({ upstreams: inputs.upstreams }),
   })
 }

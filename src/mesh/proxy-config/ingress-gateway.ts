@@ -40,6 +40,7 @@ export function planIngressGateway(inputs: IngressGatewayPlanInputs): IngressPla
     if (!queries.has(id)) queries.set(id, question)
   }
   const unsupported: string[] = []
+  const links = Map.groupBy(inputs.links, ({ Port }) => Port)
   const listeners = (entry?.Listeners ?? []).flatMap((listener): IngressListenerConfig[] => {
     const { Port, Protocol } = listener
     const conflict = entry && findIngressListenerConflict(entry, listener)
@@ -47,7 +48,7 @@ export function planIngressGateway(inputs: IngressGatewayPlanInputs): IngressPla
       unsupported.push(`port ${Port} is closed: ${conflict}`)
       return []
     }
-    const behind = servicesOf(inputs.links, listener).filter(
+    const behind = servicesOf(links.get(Port) ?? [], listener).filter(
       ({ name }) => !findServiceNameForSniProblem(name, inputs.datacenter),
     )
     const common = { Address, Port, Protocol, TLS: tlsOf(entry?.TLS, listener.TLS) }
@@ -72,6 +73,7 @@ export function planIngressGateway(inputs: IngressGatewayPlanInputs): IngressPla
     meta: entry?.Meta,
     certificates: [],
     queries: [...queries.values()],
+    hostBytes: (service, estimator) => estimator.serviceHost(service),
     unsupported,
   }
 }
@@ -82,11 +84,11 @@ export function planIngressGateway(inputs: IngressGatewayPlanInputs): IngressPla
  */
 function servicesOf(
   links: readonly GatewayService[],
-  { Port, Services }: IngressListener,
+  { Services }: IngressListener,
 ): readonly { readonly name: string; readonly said: Service }[] {
-  const here = links.filter((link) => link.Port === Port)
-  return here.flatMap(({ Service: { Name }, FromWildcard }) => {
-    const settings = (Services ?? []).find((each) => each.Name === (FromWildcard ? '*' : Name))
+  const byName = Map.groupBy(Services ?? [], ({ Name }) => Name)
+  return links.flatMap(({ Service: { Name }, FromWildcard }) => {
+    const settings = byName.get(FromWildcard ? '*' : Name)?.[0]
     return settings ? [{ name: Name, said: settings }] : []
   })
 }
