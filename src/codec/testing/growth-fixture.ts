@@ -111,7 +111,7 @@ function* dimensionsIn(shape: Shape, path: string): Generator<Dimension> {
 }
 
 /** Lists every dimension of a subject. */
-export const dimensionsOf = ({ schema, examples }: Subject): Dimension[] => [
+export const dimensionsOf = ({ schema, examples }: Pick<Subject, 'schema' | 'examples'>): Dimension[] => [
   ...dimensionsIn(shapeOf(schema, examples), ''),
 ]
 
