@@ -98,7 +98,7 @@ export class CachedProxyConfig {
       onChange: (isUrgent) => this.#invalidate(isUrgent),
     })
     if (isTunnelAgent) this.#meshGateway = new TunnelAgentWatch(this.#factory)
-    this.#restrictions = useCallerRestrictions(this.#factory)
+    this.#restrictions = useCallerRestrictions(this.#factory, () => this.#reusable?.config)
     if (callers !== 'none') this.#callers = this.#factory.knownCallers(callers === 'names')
     // Other proxies are not woken. Their next request still gets the current namesakes, because an Envoy that
     // reconnects may have lanes from a migration that has ended since.

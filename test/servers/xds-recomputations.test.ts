@@ -61,6 +61,8 @@ const CHANGES: Readonly<Record<string, (fleet: Fleet, round: number) => unknown>
   },
   'a caller is denied': (fleet, round) =>
     observed(fleet, 'clusters', () => fleet.setIntentions(serviceName(2 + round), [], [serviceName(CALLER)])),
+  'a caller is blocked for one destination': (fleet, round) =>
+    fleet.put(`/v1/connect/intentions/blocks?source=ci_job${round}&destination=${serviceName(CALLEE)}`, {}),
   'a pod without a Service starts': (fleet, round) => fleet.addPod(910 + round),
   'a Service is created': (fleet, round) => {
     fleet.putService(920 + round)
