@@ -360,3 +360,19 @@ test('an exception is unconfirmed if no outside caller was seen connecting to it
     [[80, 81], [81]],
   )
 })
+
+test('the work for a service grows in proportion to its callers', (t) => {
+  const foldedNames = (count: number) => {
+    const callers = Array.from({ length: count }, (_, at) => `caller${at}`)
+    const entries = [intentions('auth', ...callers.slice(count / 2).map((name) => allow(name)))]
+    const edges = callers.map((name) => edge(name, 'auth'))
+    const { mock } = t.mock.method(String.prototype, 'toLowerCase')
+    const found = suggest(edges, entries)
+    const calls = mock.callCount()
+    mock.restore()
+    assert.equal(found.entries[0]?.entry.Sources?.length, count)
+    return calls
+  }
+  const [few, many] = [foldedNames(10), foldedNames(100)]
+  assert.ok(few > 0 && many < 12 * few, `${few} names were folded for 10 callers, and ${many} for 100`)
+})

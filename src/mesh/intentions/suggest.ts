@@ -2,13 +2,7 @@
  * Computes the intentions that keep observed calls working once the default is deny and no intention allows `*` to call
  * `*`. A call gets a suggestion only if it is allowed now, so a suggestion never overrides a deny.
  */
-import {
-  foldCase,
-  intentionPatternCovers,
-  isWildcardName,
-  matchingIntentionPatterns,
-  parseNamespaceWildcard,
-} from '#base'
+import { foldCase, isWildcardName, matchingIntentionPatterns, parseNamespaceWildcard } from '#base'
 import {
   type ConfigEntry,
   HttpPermission,
@@ -150,6 +144,8 @@ const distinct = (calls: readonly ServiceCall[]): ServiceCall[] =>
 export class Policy {
   readonly entries: ReadonlyMap<string, ServiceIntentions>
   readonly #intentions: ReadonlyMap<string, readonly Intention[]>
+  /** By destination, and then by source, with each one's position in its entry. */
+  readonly #bySource: ReadonlyMap<string, ReadonlyMap<string, readonly (readonly [number, Intention])[]>>
   readonly #datacenters: readonly TrafficCoverage[]
   readonly #shared: ReadonlyMap<string, readonly string[]>
   readonly #partlyShared: ReadonlyMap<string, readonly string[]>
@@ -175,6 +171,12 @@ export class Policy {
     const own = entries.filter((entry) => entry.Kind === 'service-intentions')
     this.entries = new Map(own.map((entry) => [foldCase(entry.Name), entry]))
     this.#intentions = new Map(own.map((entry) => [foldCase(entry.Name), intentionsFromConfigEntry(entry)]))
+    this.#bySource = new Map(
+      [...this.#intentions].map(([name, all]) => [
+        name,
+        Map.groupBy(all.entries(), ([, { SourceName }]) => foldCase(SourceName)),
+      ]),
+    )
     this.#datacenters = datacenters.filter(({ DefaultIntentionPolicy }) => DefaultIntentionPolicy !== '')
   }
 
@@ -217,9 +219,13 @@ export class Policy {
 
   /** Returns the intentions that match the call's source and destination names, ignoring the source datacenter. */
   matching({ caller, destination }: ServiceCall): Intention[] {
-    return [...this.#inheritedNames(destination), ...matchingIntentionPatterns(destination)]
-      .flatMap((name) => this.#intentions.get(name) ?? [])
-      .filter(({ SourceName }) => intentionPatternCovers(SourceName, caller.name))
+    const sources = matchingIntentionPatterns(caller.name)
+    return [...this.#inheritedNames(destination), ...matchingIntentionPatterns(destination)].flatMap((name) =>
+      sources
+        .flatMap((source) => this.#bySource.get(name)?.get(source) ?? [])
+        .sort(([left], [right]) => left - right)
+        .map(([, intention]) => intention),
+    )
   }
 
   /**
@@ -317,9 +323,14 @@ export function changedEntry(name: string, policy: Policy, all: readonly Suggest
   const bySource = Map.groupBy(all, ({ source }) => foldCase(JSON.stringify([source.Name, source.Datacenter])))
   const changes = [...bySource.values()].flatMap((same) => same.slice(0, 1))
   const existing = (before?.Sources ?? policy.inheritedSources(name)).filter((source) => source !== null)
+  const byName = Map.groupBy(changes, ({ source }) => foldCase(source.Name))
+  const replacements = existing.map((source) =>
+    byName.get(foldCase(source.Name))?.find((each) => replaces(each, source)),
+  )
+  const replacing = new Set(replacements)
   const Sources = [
-    ...existing.map((source) => changes.find((change) => replaces(change, source))?.source ?? source),
-    ...changes.filter((change) => !existing.some((source) => replaces(change, source))).map(({ source }) => source),
+    ...existing.map((source, at) => replacements[at]?.source ?? source),
+    ...changes.filter((change) => !replacing.has(change)).map(({ source }) => source),
   ]
   return { before, entry: { ...(before ?? ServiceIntentions.of({ Name: name })), Sources }, changes }
 }
