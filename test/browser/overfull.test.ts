@@ -1,12 +1,13 @@
 /**
- * The overview page of a federation too large to start in a test, simulated by multiplying a real server's response.
+ * The pages of a federation or a mesh too large to start in a test, simulated by multiplying a real server's responses.
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import type { Page } from 'playwright-core'
 import type { FederationStatus } from '#client'
+import { TrafficStats } from '#codec'
 import { TestBed } from '../support/federation.ts'
-import { assertUsable, shows, TestBrowser } from './browser.ts'
+import { assertUsable, button, shows, TestBrowser } from './browser.ts'
 
 /** In the order in which the page lists them. */
 const NAMES = [
@@ -139,4 +140,46 @@ test('the headline of the overview page names the broken links', async () => {
     await page.getByRole('heading', { name: words, exact: true }).waitFor()
   }
   await page.unrouteAll({ behavior: 'ignoreErrors' })
+})
+
+const numbered = (count: number) => Array.from({ length: count }, (_, index) => `caller-${index}`)
+
+test("a popular service's topology compares no caller with every other", async () => {
+  const callers = numbered(2_000)
+  const page = await browser.open('/ui/nothing')
+  await page.addInitScript(`{
+    const { toLowerCase } = String.prototype
+    globalThis.folded = 0
+    String.prototype.toLowerCase = function () { folded++; return toLowerCase.call(this) }
+  }`)
+  const Figures = TrafficStats.toJson(TrafficStats.of({ Requests: 60, DurationMs: 60_000 }))
+  const places = { SourceDatacenter: 'dc1', DestinationDatacenter: 'dc1' }
+  const Edges = callers.map((Source) => ({ ...places, Source, Destination: 'auth', Figures }))
+  const auth = callers.map((SourceName) => ({ SourceName, DestinationName: 'auth', Action: 'deny', Precedence: 9 }))
+  await page.route('**/v1/internal/traffic?*', (route) => route.fulfill({ json: { Datacenters: [], Edges } }))
+  await page.route('**/v1/connect/intentions/match?*', (route) => route.fulfill({ json: { auth } }))
+  // Each response would render the page again.
+  await page.route('**/v1/connect/intentions/check?*', () => {})
+  await page.goto('/ui/dc1/services/auth/topology')
+  await page.getByRole('button', { name: /caller-0\b.*: denied/ }).waitFor()
+  await button(page, 'Show 1988 more').waitFor()
+  const folded = Number(await page.evaluate('folded'))
+  assert.ok(folded > callers.length && folded < callers.length ** 2 / 2, `${folded} names were compared`)
+  await page.unrouteAll({ behavior: 'ignoreErrors' })
+  await page.close()
+})
+
+test('the intentions page shows the first of many blocks, and the others on request', async () => {
+  const page = await browser.open('/ui/nothing')
+  const json = numbered(256).map((SourceName) => ({ SourceName, DestinationName: '*' }))
+  await page.route('**/v1/connect/intentions/blocks?*', (route) => route.fulfill({ json }))
+  await page.goto('/ui/dc1/intentions')
+  const blocks = page.getByRole('region', { name: 'Blocks' }).getByText('Blocked:')
+  await button(page, 'Show 246 more').waitFor()
+  assert.equal(await blocks.count(), 10)
+  await button(page, 'Show 246 more').click()
+  await blocks.nth(255).waitFor()
+  assert.deepEqual(browser.errors, [])
+  await page.unrouteAll({ behavior: 'ignoreErrors' })
+  await page.close()
 })

@@ -3,6 +3,7 @@
  * only it knows of audit mode, and of the intentions that the services of one pod share.
  */
 
+import { useMemo } from 'preact/hooks'
 import { isManagedByKubernetes } from '../parts/kubernetes.tsx'
 import { useLiveQueries, useLiveQuery } from '../server/live.ts'
 import { withQueryParams } from '../server/request.ts'
@@ -64,8 +65,17 @@ export function useIntentionDecisions(
   const { value, error } = useLiveQuery<Readonly<Record<string, readonly Intention[]>>>(
     names.length === 0 ? undefined : `/v1/connect/intentions/match?${query}`,
   )
-  const decide = (pair: ServicePair, isBlock: boolean) =>
-    decidingIntention(value?.[pair.destination]?.filter((each) => standsForBlock(each) === isBlock) ?? [], pair)
+  const indexes = useMemo(
+    () => new Map(Object.entries(value ?? {}).map(([name, all]) => [name, indexIntentions(name, all ?? [])])),
+    [value],
+  )
+  const decide = (pair: ServicePair, isBlock: boolean) => {
+    const matching = indexes.get(pair.destination)?.ofSource(pair.source) ?? []
+    return decidingIntention(
+      matching.filter((each) => standsForBlock(each) === isBlock),
+      pair,
+    )
+  }
   const find = (pair: ServicePair) => decide(pair, false)
   const checkPath = (pair: ServicePair) =>
     withQueryParams('/v1/connect/intentions/check', {
@@ -82,9 +92,7 @@ export function useIntentionDecisions(
   const checks = useLiveQueries<{ readonly Allowed: boolean; readonly Block?: object }>(paths, { polls: true })
   return (pair) => {
     const intention = find(pair)
-    const managed = value?.[pair.destination]?.find(
-      ({ DestinationName, Meta }) => isSameName(DestinationName, pair.destination) && isManagedByKubernetes(Meta),
-    )
+    const managed = indexes.get(pair.destination)?.managed
     // Beyond the limit, the first call without an intention stands for the default policy.
     const own = checks[paths.indexOf(checkPath(pair))]
     const check = own ?? (intention ? undefined : checks.find((each) => !each?.value?.Block))
@@ -99,17 +107,26 @@ export function useIntentionDecisions(
   }
 }
 
-/** Picks the deciding intention from the destination's intentions, with the same precedence as the server. */
-function decidingIntention(
-  intentions: readonly Intention[],
-  { source, sourceDatacenter }: ServicePair,
-): Intention | undefined {
-  const matching = intentions
-    .filter(
-      ({ SourceName, SourcePeer }) =>
-        !SourcePeer && [source, namespaceWildcardFor(source), '*'].some((name) => isSameName(SourceName, name)),
-    )
-    .filter((each) => appliesToDatacenter(each, sourceDatacenter))
+/** Indexes a destination's intentions, so that deciding one caller does not read those of all others. */
+function indexIntentions(destination: string, intentions: readonly Intention[]) {
+  const own = [...intentions.entries()].filter(([, { SourcePeer }]) => !SourcePeer)
+  const bySource = Map.groupBy(own, ([, { SourceName }]) => SourceName.toLowerCase())
+  return {
+    managed: intentions.find(
+      ({ DestinationName, Meta }) => isSameName(DestinationName, destination) && isManagedByKubernetes(Meta),
+    ),
+    /** In the server's order. */
+    ofSource: (source: string): readonly Intention[] =>
+      [source.toLowerCase(), namespaceWildcardFor(source), '*']
+        .flatMap((name) => bySource.get(name) ?? [])
+        .sort(([left], [right]) => left - right)
+        .map(([, intention]) => intention),
+  }
+}
+
+/** Picks the deciding intention from those that match a call's names, with the same precedence as the server. */
+function decidingIntention(intentions: readonly Intention[], { sourceDatacenter }: ServicePair): Intention | undefined {
+  const matching = intentions.filter((each) => appliesToDatacenter(each, sourceDatacenter))
   // The list is sorted by precedence. An older config entry may list the same source twice, in different letter case;
   // the stricter intention wins.
   const [first] = matching

@@ -1,7 +1,6 @@
 /**
  * The callers and callees of one service, derived from the traffic that proxies report.
  */
-import { isSameName } from '../intentions/intention.ts'
 import type { RequestError } from '../server/request.ts'
 import { type TrafficCoverage, type TrafficStats, type TrafficSummary, useTraffic } from '../server/traffic.ts'
 
@@ -16,9 +15,15 @@ export interface TrafficPeer extends ServiceRef {
   readonly figures: TrafficStats
 }
 
-/** Whether two references identify the same service. Service names are case-insensitive, as in the catalog. */
-export function isSameService(one: ServiceRef, other: ServiceRef): boolean {
-  return one.datacenter === other.datacenter && isSameName(one.name, other.name)
+/** Service names are case-insensitive, as in the catalog. */
+const keyOf = ({ datacenter, name }: ServiceRef): string => `${datacenter}/${name.toLowerCase()}`
+
+const isSameService = (one: ServiceRef, other: ServiceRef): boolean => keyOf(one) === keyOf(other)
+
+/** Returns a function that finds the first item for a service. A popular service has thousands of callers. */
+export function serviceLookup<T extends ServiceRef>(items: readonly T[]): (service: ServiceRef) => T | undefined {
+  const byKey = Map.groupBy(items, keyOf)
+  return (service) => byKey.get(keyOf(service))?.[0]
 }
 
 /** Splits a summary's edges into the callers and the callees of a service. */
@@ -44,11 +49,10 @@ export function filterNonReportingServices(
   coverage: readonly TrafficCoverage[],
   services: readonly ServiceRef[],
 ): readonly TrafficCoverage[] {
+  const find = serviceLookup(services)
   return coverage.map((each) => ({
     ...each,
-    SilentServices: (each.SilentServices ?? []).filter((name) =>
-      services.some((service) => isSameService(service, { name, datacenter: each.Datacenter })),
-    ),
+    SilentServices: (each.SilentServices ?? []).filter((name) => find({ name, datacenter: each.Datacenter })),
   }))
 }
 
@@ -79,13 +83,12 @@ export function useObservedCalls(service: ServiceRef): ObservedCalls {
   const [hour, minute] = [useTraffic({ ...query, window: '1h' }), useTraffic({ ...query, window: '1m' })]
   const [all, recent] = [findCallersAndCallees(hour.value, service), findCallersAndCallees(minute.value, service)]
   const isCurrent = minute.value !== undefined && minute.error === undefined
-  const withRecentFigures = (side: 'callers' | 'callees') =>
-    all[side]
+  const withRecentFigures = (side: 'callers' | 'callees') => {
+    const findRecent = serviceLookup(recent[side])
+    return all[side]
       .filter(({ name }) => name !== '')
-      .map((peer) => ({
-        ...peer,
-        figures: isCurrent ? (recent[side].find((each) => isSameService(each, peer))?.figures ?? null) : undefined,
-      }))
+      .map((peer) => ({ ...peer, figures: isCurrent ? (findRecent(peer)?.figures ?? null) : undefined }))
+  }
   return {
     callers: withRecentFigures('callers'),
     callees: withRecentFigures('callees'),

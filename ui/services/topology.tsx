@@ -23,9 +23,9 @@ import { peerOfLocation, type TrafficStats } from '../server/traffic.ts'
 import { describeCall, EdgeIntentionDialog } from './edge-intention.tsx'
 import {
   filterNonReportingServices,
-  isSameService,
   type ObservedCalls,
   type ServiceRef,
+  serviceLookup,
   useObservedCalls,
 } from './observed-calls.ts'
 import { ServiceName } from './service-name.tsx'
@@ -106,26 +106,24 @@ function Calls({ datacenter, service, near, observed }: CallsProps) {
     calleesOf(summary.Calls, from).some((to) => to.name === service && to.datacenter === datacenter),
   )
   const calling = distinct([...registered, ...observed.callers])
-  const neighbour = (ref: ServiceRef, pair: ServicePair, seen: ObservedCalls['callers']): Neighbour => {
-    const found = all.find((each) => isSameService(each, ref))
+  const findSummary = serviceLookup(all)
+  const [findCaller, findCallee] = [serviceLookup(observed.callers), serviceLookup(observed.callees)]
+  const neighbour = (ref: ServiceRef, pair: ServicePair, findSeen: typeof findCaller): Neighbour => {
+    const found = findSummary(ref)
     return {
       name: ref.name,
       namespace: found?.summary.Namespace,
       datacenter: ref.datacenter,
       pair,
-      figures: seen.find((each) => isSameService(each, ref))?.figures,
+      figures: findSeen(ref)?.figures,
       health: found === undefined ? 'unknown' : healthOfCheckCounts(found.summary),
     }
   }
   const callers = calling.map((caller) =>
-    neighbour(
-      caller,
-      { source: caller.name, sourceDatacenter: caller.datacenter, destination: service },
-      observed.callers,
-    ),
+    neighbour(caller, { source: caller.name, sourceDatacenter: caller.datacenter, destination: service }, findCaller),
   )
   const upstreams = called.map((callee) =>
-    neighbour(callee, { source: service, sourceDatacenter: datacenter, destination: callee.name }, observed.callees),
+    neighbour(callee, { source: service, sourceDatacenter: datacenter, destination: callee.name }, findCallee),
   )
   const decide = useIntentionDecisions(
     datacenter,
@@ -170,7 +168,8 @@ function Calls({ datacenter, service, near, observed }: CallsProps) {
 const isOfPeer = ({ datacenter }: ServiceRef): boolean => peerOfLocation(datacenter) !== ''
 
 function distinct(services: readonly ServiceRef[]): readonly ServiceRef[] {
-  return services.filter((one, index) => services.findIndex((other) => isSameService(one, other)) === index)
+  const findFirst = serviceLookup(services)
+  return services.filter((service) => findFirst(service) === service)
 }
 
 /**
