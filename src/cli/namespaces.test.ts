@@ -3,12 +3,13 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { AMBIGUOUS_INTENTIONS } from './namespaces.ts'
 import { type CannedResponses, runCommand } from './testing/run-command.ts'
 
 const json = (value: unknown) => ({ body: JSON.stringify(value) })
 const catalog = (intentions: readonly object[] = []): CannedResponses => ({
   'GET /v1/catalog/services': json({ web: [], prod_api: ['v1'], prod_db: [], test_api: [], 'team/job': [] }),
-  'GET /v1/connect/intentions': json(intentions),
+  [`GET /v1/connect/intentions?filter=${encodeURIComponent(AMBIGUOUS_INTENTIONS)}`]: json(intentions),
 })
 
 test('catalog services -namespace lists the names of one namespace without the prefix', async () => {

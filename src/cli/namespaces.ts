@@ -64,6 +64,11 @@ function toQualifiedName(argument: string): string {
   return isNamespaceName(namespace) ? nameWithNamespace(namespace.toLowerCase(), name) : argument
 }
 
+/** Selects the few intentions that can change an argument's meaning: those with a slash or a namespace's wildcard. */
+export const AMBIGUOUS_INTENTIONS = ['SourceName', 'DestinationName']
+  .flatMap((field) => [`${field} contains "/"`, `${field} contains "_*"`])
+  .join(' or ')
+
 /**
  * Converts `<namespace>/<service>` arguments to qualified names, such as `prod_api`. An argument is left unchanged if
  * an existing service or intention uses exactly that name, because service names may contain a slash.
@@ -81,7 +86,7 @@ export async function resolveServiceArguments(
   if (args.every((each) => toQualifiedName(each) === each)) return args
   const [services, intentions] = await Promise.all([
     agent.get(errorPrefix, CATALOG_SERVICES_RESOURCE),
-    agent.get(errorPrefix, INTENTIONS_RESOURCE),
+    agent.get(errorPrefix, INTENTIONS_RESOURCE, { filter: AMBIGUOUS_INTENTIONS }),
   ])
   const ends = intentions.flatMap(({ SourceName, DestinationName }) => [SourceName, DestinationName])
   const known = new Set([...Object.keys(services), ...ends].map(foldCase))

@@ -3,7 +3,7 @@
  */
 
 import { type LiveQueryState, useLiveQuery } from '../server/live.ts'
-import { apiPath } from '../server/request.ts'
+import { apiPath, withQueryParams } from '../server/request.ts'
 import type { ConfigEntry, EffectiveEntry } from '../server/responses.ts'
 import { CopyableText } from './parts.tsx'
 import { shellWord } from './shell.ts'
@@ -25,7 +25,8 @@ export function useEffectiveEntries(datacenter: string): LiveQueryState<readonly
 
 /** Polls a datacenter's own entries of a kind, or with one name. The page's main query needs the connection. */
 export function useOwnEntries(datacenter: string, kind: string, name?: string): readonly EffectiveEntry[] {
-  const path = name === '' ? undefined : apiPath(datacenter, EFFECTIVE_PATH, kind, ...(name ? [name] : []))
+  const all = apiPath(datacenter, EFFECTIVE_PATH, kind, ...(name ? [name] : []))
+  const path = name === '' ? undefined : withQueryParams(all, { own: 'true' })
   return useLiveQuery<readonly EffectiveEntry[]>(path, { polls: true }).value?.filter(isOwnEntry) ?? []
 }
 

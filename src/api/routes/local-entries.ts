@@ -1,6 +1,6 @@
 /**
  * The config entries that apply only in this datacenter: /v1/local-config for users, and /v1/internal/local-entries for
- * controllers. /v1/effective-config merges them with the federation's.
+ * controllers. /v1/effective-config merges them with the federation's, and with `?own` omits the latter.
  *
  * They have paths of their own, because an earlier release would ignore a parameter and change the federation's entry.
  */
@@ -49,6 +49,8 @@ const enforcedEntries = (all: readonly LocalEntryStatus[] | null): readonly Conf
     .filter(({ Cluster, EnforcedCluster, IsWithdrawn }) => Cluster === EnforcedCluster && !IsWithdrawn)
     .map(({ Entry, ModifyIndex }) => ({ ...Entry, ModifyIndex }))
 
+const isOwn = ({ Origin }: EffectiveEntry): boolean => Origin !== 'federation'
+
 export function localEntryRoutes(context: RouteContext): Route[] {
   const apply = async (request: ApiRequest, change: Change) => {
     const cas = { CAS: request.query.has('cas'), Index: parseCasIndex(request.query) }
@@ -94,9 +96,10 @@ export function localEntryRoutes(context: RouteContext): Route[] {
   })
   const listEffective = createReadHandler(context, {
     operation: configEntry.listEffectiveEntries,
-    format: 'effective config entries',
+    format: ({ query }) => `effective config entries ${query.has('own')}`,
     args: queryOf,
-    present: ({ Entries }) => lazyJsonListContent(() => Entries, EffectiveEntry.toJson),
+    present: ({ Entries }, { query }) =>
+      lazyJsonListContent(() => (query.has('own') ? (Entries ?? []).filter(isOwn) : Entries), EffectiveEntry.toJson),
   })
   return [
     { pattern: '/v1/local-config', methods: { PUT: put(() => ({ Op: 'upsert', Cluster: API_WRITER })) } },

@@ -68,7 +68,7 @@ export function catalogSummaryRoutes(context: RouteContext): Route[] {
     format: ({ query }) => `service summaries ${JSON.stringify(query.getAll('about'))}`,
     args: (_, target) => ServiceDumpRequest.of(target),
     present: (reply, { query }) =>
-      lazyJsonContent(() => about(query.getAll('about'), summarizeServices(reply.Nodes ?? []))),
+      lazyJsonContent(() => summarizeServices(reply.Nodes ?? [], new Set(query.getAll('about')))),
   })
   const nodes = createReadHandler(context, {
     operation: internal.nodeDump,
@@ -102,23 +102,31 @@ const isStandby = ({ Notes, CheckID }: HealthCheck): boolean => Notes === STANDB
 const withoutStandby = (instances: readonly CheckServiceNode[]) =>
   instances.filter(({ Checks }) => !Checks?.some(isStandby))
 
-function summarizeServices(instances: readonly CheckServiceNode[]): readonly ServiceSummary[] {
+/** Summarizes the services in `about` and their downstream services, or all services if it is empty. */
+function summarizeServices(
+  instances: readonly CheckServiceNode[],
+  about: ReadonlySet<string>,
+): readonly ServiceSummary[] {
   const services = Map.groupBy(instances, ({ Service }) => Service?.Service ?? '')
   const proxies = instances
     .filter(({ Service }) => Service?.Kind === SIDECAR_KIND)
     .flatMap(({ Service }) => Service?.Proxy ?? [])
   const sidecars = Map.groupBy(proxies, ({ DestinationServiceName }) => DestinationServiceName)
-  return [...services].map(([Name, of]) => ({
-    Name,
-    ...namespaceOf(Name, of),
-    Kind: of[0]?.Service?.Kind ?? '',
-    Tags: distinct(of.flatMap(({ Service }) => Service?.Tags ?? [])),
-    ExternalSources: distinct(of.map(({ Service }) => Service?.Meta?.['external-source'] ?? '')),
-    InstanceCount: withoutStandby(of).length,
-    ConnectedWithProxy: sidecars.has(Name),
-    Calls: callsOf(sidecars.get(Name) ?? []),
-    ...countChecks(withoutStandby(of).map(({ Checks }) => Checks)),
-  }))
+  const isWanted = (name: string) =>
+    about.size === 0 || about.has(name) || callsOf(sidecars.get(name) ?? []).some(({ Name }) => about.has(Name))
+  return [...services]
+    .filter(([name]) => isWanted(name))
+    .map(([Name, of]) => ({
+      Name,
+      ...namespaceOf(Name, of),
+      Kind: of[0]?.Service?.Kind ?? '',
+      Tags: distinct(of.flatMap(({ Service }) => Service?.Tags ?? [])),
+      ExternalSources: distinct(of.map(({ Service }) => Service?.Meta?.['external-source'] ?? '')),
+      InstanceCount: withoutStandby(of).length,
+      ConnectedWithProxy: sidecars.has(Name),
+      Calls: callsOf(sidecars.get(Name) ?? []),
+      ...countChecks(withoutStandby(of).map(({ Checks }) => Checks)),
+    }))
 }
 
 function namespaceOf(service: string, instances: readonly CheckServiceNode[]): Pick<ServiceSummary, 'Namespace'> {
@@ -126,12 +134,6 @@ function namespaceOf(service: string, instances: readonly CheckServiceNode[]): P
   const isQualified =
     name !== service && instances.some(({ Service }) => Service?.Meta?.['k8s-namespace'] === namespace)
   return isQualified ? { Namespace: namespace } : {}
-}
-
-/** Returns the named services and their downstream services, or all services if no names are given. */
-function about(names: readonly string[], services: readonly ServiceSummary[]): readonly ServiceSummary[] {
-  if (names.length === 0) return services
-  return services.filter(({ Name, Calls }) => [{ Name }, ...Calls].some((each) => names.includes(each.Name)))
 }
 
 function summarizeInstance({ Node, Service, Checks }: CheckServiceNode): object {

@@ -8,6 +8,7 @@ import type { Datacenter } from '../../../test/support/datacenter.ts'
 import { eventually } from '../../../test/support/eventually.ts'
 import { TestBed } from '../../../test/support/federation.ts'
 import { GLOBAL_MANAGEMENT, localManagementToken, startInvitedPair } from '../../../test/support/invited.ts'
+import { AMBIGUOUS_INTENTIONS } from '../namespaces.ts'
 import { type CliRunResult, runCommand } from '../testing/run-command.ts'
 
 const bed = new TestBed()
@@ -54,6 +55,28 @@ test("a local intention starts from the federation's sources, and cannot lift it
   await expect(inDc2('intention delete -local -wait bad api'), 2, /"bad" stays denied/)
   await expect(inDc2('intention create -local -wait bad api'), 2, /not wholly in effect: "bad" stays denied/)
   await expect(inDc2('intention delete -local bad api'), 0, /^Intention deleted\.\n$/)
+})
+
+test("a datacenter's own entries are listed without the federation's", async () => {
+  const namesOf = async (query: Record<string, true>) => {
+    const listed = await dc2.client.json('GET', '/v1/effective-config/service-intentions', { query })
+    return (listed as { Entry: { Name: string } }[]).map(({ Entry }) => Entry.Name).sort()
+  }
+  assert.deepEqual(await namesOf({}), ['api', 'db'])
+  assert.deepEqual(await namesOf({ own: true }), ['api'])
+})
+
+test('an argument with a namespace is resolved from only the intentions that can change its meaning', async () => {
+  const Sources = ['team/job', 'default_*', 'web', 'shop_web'].map((Name) => ({ Name, Action: 'allow' }))
+  await expect(inDc1('config write -', { Kind: 'service-intentions', Name: 'queue', Sources }), 0, /written/)
+  const read = await dc1.client.json('GET', '/v1/connect/intentions', { query: { filter: AMBIGUOUS_INTENTIONS } })
+  assert.deepEqual((read as { SourceName: string }[]).map(({ SourceName }) => SourceName).sort(), [
+    'default_*',
+    'team/job',
+  ])
+  await expect(inDc1('intention get team/job queue'), 0, /team\/job/)
+  await expect(inDc1('intention get shop/web queue'), 0, /shop_web/)
+  await expect(inDc1('config delete -kind service-intentions -name queue'), 0, /deleted/)
 })
 
 test('concurrent local intentions are all kept', async () => {
