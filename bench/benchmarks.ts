@@ -9,6 +9,7 @@ export const BENCHMARKS: Readonly<Record<string, () => Promise<{ run(): Promise<
   dns: () => import('./reads/dns.ts'),
   'agent-reads': () => import('./reads/agent-reads.ts'),
   readers: () => import('./reads/readers.ts'),
+  features: () => import('./reads/features.ts'),
   gossip: () => import('./gossip/gossip.ts'),
   start: () => import('./agents/start.ts'),
   memory: () => import('./agents/memory.ts'),

@@ -147,6 +147,7 @@ export const SUITES = {
   'bench-smoke': {
     about: 'every benchmark that needs no clusters, in a small form',
     programs: {
+      chromium: 'chromium',
       ip: 'iproute2',
       nft: 'nftables',
       go: 'golang-go',

@@ -22,11 +22,15 @@ export class Reports {
   readonly #byService: readonly EnvoyReport[]
   readonly #timer: NodeJS.Timeout
 
-  /** @param count - the number of pods that report */
-  constructor(fleet: Fleet, services: number, count: number) {
-    this.#byService = numbers(services).map(
-      (service) => new EnvoyReport(numbers(BUSY_UPSTREAMS).map((at) => serviceName((service + at + 1) % services))),
-    )
+  /**
+   * @param count - the number of pods that report
+   * @param common - services that all pods call too
+   */
+  constructor(fleet: Fleet, services: number, count: number, common: readonly string[] = []) {
+    this.#byService = numbers(services).map((service) => {
+      const next = numbers(BUSY_UPSTREAMS).map((at) => serviceName((service + at + 1) % services))
+      return new EnvoyReport([...new Set([...next, ...common])])
+    })
     const tickMs = TRAFFIC_REPORT_INTERVAL_MS / TICKS
     const currentTick = () => Math.floor(fleet.clock.nowMs() / tickMs)
     let [last, turn] = [currentTick(), 0]

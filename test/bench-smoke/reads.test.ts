@@ -1,5 +1,5 @@
 /**
- * Smoke tests of the benchmarks of reads and gossip. They need HANSE_CONSUL, root and the cgroup v1 `cpu` controller.
+ * Smoke tests of the benchmarks of reads and gossip. They need HANSE_CONSUL, Chromium, root and the cgroup v1 `cpu` controller.
  */
 import { smokeTest } from './smoke-test.ts'
 
@@ -7,4 +7,5 @@ smokeTest('http')
 smokeTest('dns')
 smokeTest('agent-reads')
 smokeTest('readers')
+smokeTest('features')
 smokeTest('gossip')
