@@ -97,7 +97,7 @@ async function fetchRoutes(agent: AgentApi, Datacenter: string) {
 /** Lists the entries that a datacenter applies instead of the federation's, without overlays. Consul has none. */
 async function fetchOwnEntries<K extends ConfigEntryKind>(agent: AgentApi, kind: K, dc?: string) {
   const all = await agent
-    .get(`Error listing ${kind} entries`, effectiveEntriesResource(kind), dc === undefined ? {} : { dc })
+    .get(`Error listing ${kind} entries`, effectiveEntriesResource(kind), { dc, own: true })
     .catch((error: unknown): readonly EffectiveEntry[] => {
       if (error instanceof HanseError && lacksLocalEntries(error.cause)) return []
       throw error

@@ -25,8 +25,8 @@ function suggest(
 ) {
   const lists = ['intentions', 'router', 'splitter', 'resolver'].flatMap((kind) => [
     [`GET /v1/config/service-${kind}`, { body: entries[kind] ? [{ Kind: `service-${kind}`, ...entries[kind] }] : [] }],
-    [`GET /v1/effective-config/service-${kind}`, { status: 404 }],
-    [`GET /v1/effective-config/service-${kind}?dc=dc2`, { status: 404 }],
+    [`GET /v1/effective-config/service-${kind}?own`, { status: 404 }],
+    [`GET /v1/effective-config/service-${kind}?dc=dc2&own`, { status: 404 }],
   ])
   const answers = {
     ...Object.fromEntries(lists),
