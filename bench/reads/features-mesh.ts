@@ -51,11 +51,14 @@ async function writeEntries(fleet: Fleet, services: number): Promise<void> {
   await fleet.put('/v1/config', { Kind: 'exported-services', Name: 'default', Services })
 }
 
-async function writeAccessAndKeys(fleet: Fleet, at: number): Promise<void> {
+async function writeAccess(fleet: Fleet, at: number): Promise<void> {
   const Name = `policy${at}`
   await fleet.put('/v1/acl/policy', { Name, Rules: `key_prefix "app${at}/" { policy = "write" }` })
   await fleet.put('/v1/acl/role', { Name: `role${at}`, Policies: [{ Name }] })
   await fleet.put('/v1/acl/token', { Description: `deploys ${name(at)}`, Roles: [{ Name: `role${at}` }] })
+}
+
+async function writeKeys(fleet: Fleet, at: number): Promise<void> {
   const keys = numbers(KEYS_PER_SERVICE).map((key) => ({
     KV: { Verb: 'set', Key: `app${at}/${key}`, Value: 'dHJ1ZQ==' },
   }))
@@ -69,7 +72,9 @@ export async function fill(fleet: Fleet, services: number): Promise<Reports> {
   await fleet.populate(services, services, CALLERS)
   await peer({ datacenter, token, peerName: PEER, gateway: undefined }, await startMesh(bed, 'dc3', 'shop'))
   await writeEntries(fleet, services)
-  await inParallel(numbers(services), (at) => writeAccessAndKeys(fleet, at))
+  // The pods' logins add a token for each service.
+  await inParallel(numbers(services / 5), (at) => writeAccess(fleet, at))
+  await inParallel(numbers(services), (at) => writeKeys(fleet, at))
   await registerGateway(datacenter, 'terminating-gateway', 1)
   fleet.startGateway('terminating-gateway-1', GATEWAY_NODE, token)
   datacenter.startGateway(await bed.address())
