@@ -169,16 +169,22 @@ test("a popular service's topology compares no caller with every other", async (
   await page.close()
 })
 
-test('the intentions page shows the first of many blocks, and the others on request', async () => {
+test('the intentions page shows the first of many blocks, and few rows of a list that they push off the screen', async () => {
   const page = await browser.open('/ui/nothing')
   const json = numbered(256).map((SourceName) => ({ SourceName, DestinationName: '*' }))
   await page.route('**/v1/connect/intentions/blocks?*', (route) => route.fulfill({ json }))
+  const intentions = numbered(2_000).map((SourceName) => ({ SourceName, DestinationName: 'auth', Action: 'allow' }))
+  await page.route('**/v1/connect/intentions?*', (route) => route.fulfill({ json: intentions }))
   await page.goto('/ui/dc1/intentions')
+  await shows(page, '2000 intentions')
   const blocks = page.getByRole('region', { name: 'Blocks' }).getByText('Blocked:')
   await button(page, 'Show 246 more').waitFor()
   assert.equal(await blocks.count(), 10)
   await button(page, 'Show 246 more').click()
   await blocks.nth(255).waitFor()
+  await page.evaluate("scrollTo(0, 0); dispatchEvent(new Event('scroll')); new Promise(requestAnimationFrame)")
+  const rows = await page.locator('main .rows li').count()
+  assert.ok(rows > 0 && rows < 100, `${rows} rows`)
   assert.deepEqual(browser.errors, [])
   await page.unrouteAll({ behavior: 'ignoreErrors' })
   await page.close()

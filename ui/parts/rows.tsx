@@ -27,7 +27,8 @@ export function RowList<T>({ label, items, keyOf, children }: RowListProps<T>) {
     const updateRange = () => {
       const top = list.current?.getBoundingClientRect().top ?? 0
       const from = Math.max(0, Math.floor(-top / height) - OVERSCAN_ROWS)
-      const to = Math.ceil((innerHeight - top) / height) + OVERSCAN_ROWS
+      // For a list below the viewport, a negative end would select nearly all rows.
+      const to = Math.max(0, Math.ceil((innerHeight - top) / height)) + OVERSCAN_ROWS
       setRange((range) => (range[0] === from && range[1] === to ? range : [from, to]))
     }
     updateRange()
