@@ -77,7 +77,11 @@ async function limitsCallers(name: string, binary: string): Promise<void> {
   const Sources = ['a', 'b', 'c', 'vip', 'web'].map((Name) => ({ Name, Action: 'allow' }))
   const Callers = Array.from({ length: 63 }, (_, at) => ({ Name: `other-${at}`, ...burst(1) }))
   Callers.splice(40, 0, { Name: 'vip', ...burst(20) })
-  const Routes = [{ PathPrefix: '/report', PerCaller: burst(2) }]
+  const Routes = [
+    { PathPrefix: '/report', PerCaller: burst(2) },
+    { PathPrefix: '/wide', RequestsPerSecond: 1_000 },
+    { PathPrefix: '/narrow', ...burst(1) },
+  ]
   await limit(name, { ...burst(40), PerCaller: burst(5), Callers, Routes })
   await write('service-intentions', name, { Sources: [...Sources, { Name: '*', Action: 'deny' }] })
   const { sidecar: port } = await startService(bed, datacenter, { name, program: application(), binary })
@@ -94,6 +98,10 @@ async function limitsCallers(name: string, binary: string): Promise<void> {
   await assertAccepts(20, vip)
   await assertAccepts(2, { ...vip, path: '/report' })
   await assertAccepts(2, { ...a, path: '//Report' })
+  // A path that inherits the callers' rates has buckets of its own.
+  await assertAccepts(5, { ...a, path: '/wide' })
+  await assertAccepts(20, { ...vip, path: '/wide' })
+  await assertAccepts(1, { ...vip, path: '/narrow' })
 
   await limit(name, {
     ...burst(12),

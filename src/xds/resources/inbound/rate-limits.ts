@@ -3,6 +3,7 @@
  * address. Excess requests get status 429 and the time to retry. The limits are in the route tables, so that an edit
  * changes no listener.
  */
+import { isDeepStrictEqual } from 'node:util'
 import { isKeyedRateLimit, type RateLimit, REFUSED_HEADER, rateLimitPathRegex, type TokenRate } from '#mesh'
 import { type AnyMessage, packAny } from '../../messages.ts'
 import { typedStruct } from '../authorization/issuer-rbac.ts'
@@ -83,22 +84,45 @@ export const rateLimitFilter = (limits: readonly RateLimit[]): HttpFilter[] =>
       ]
 
 /** Adds the limits to a route configuration. Each path with its own limit becomes a separate route. */
-export const withRateLimits = (routes: RouteConfiguration, limits: readonly RateLimit[]): RouteConfiguration => ({
-  ...routes,
-  virtual_hosts: (routes.virtual_hosts ?? []).map((host) => ({
+export function withRateLimits(routes: RouteConfiguration, limits: readonly RateLimit[]): RouteConfiguration {
+  const shared = limitsSharingCallers(limits)
+  const virtual_hosts = (routes.virtual_hosts ?? []).map((host) => ({
     ...host,
-    routes: (host.routes ?? []).flatMap((route) => limitedRoutes(route, limits)),
-  })),
-})
-
-function limitedRoutes(route: Route, limits: readonly RateLimit[]): readonly Route[] {
-  const routes = limits.map((limit) => ({
-    ...route,
-    match: matchOf(limit) ?? route.match ?? {},
-    typed_per_filter_config: {
-      [RATE_LIMIT_FILTER_NAME]: isKeyedRateLimit(limit) ? callerLimits(limit) : totalLimit(limit),
-    },
+    routes: (host.routes ?? []).flatMap((route) => limitedRoutes(route, limits, shared)),
+    ...(shared.length > 0 && {
+      typed_per_filter_config: { ...host.typed_per_filter_config, [RATE_LIMIT_FILTER_NAME]: sharedLimits(shared) },
+    }),
   }))
+  return { ...routes, virtual_hosts }
+}
+
+/** Returns the limits that have the instance's `Callers` and can share a configuration, if there are several. */
+function limitsSharingCallers(limits: readonly RateLimit[]): readonly RateLimit[] {
+  const last = limits.at(-1)
+  if (!last?.Callers.length) return []
+  const inherits = ({ PerCaller, Callers }: RateLimit) =>
+    isDeepStrictEqual([PerCaller, Callers], [last.PerCaller, last.Callers])
+  const shared = limits.filter((limit) => inherits(limit) && sparesTotal(limit))
+  return shared.length > 1 ? shared : []
+}
+
+/**
+ * Whether a caller's rejected requests leave the total alone, also if that is a descriptor. Envoy tries the slower
+ * bucket first, and a caller's bucket that is at least as fast and as large rejects nothing.
+ */
+const sparesTotal = ({ PerSecond, Burst, PerCaller, Callers }: RateLimit): boolean =>
+  PerSecond === 0 || [PerCaller, ...Callers].every((rate) => !rate || rate.PerSecond < PerSecond || rate.Burst >= Burst)
+
+function limitedRoutes(route: Route, limits: readonly RateLimit[], shared: readonly RateLimit[]): readonly Route[] {
+  const positions = new Map(shared.map((limit, position) => [limit, String(position)]))
+  const routes = limits.map((limit): Route => {
+    const matched = { ...route, match: matchOf(limit) ?? route.match ?? {} }
+    const position = positions.get(limit)
+    if (position)
+      return { ...matched, metadata: { filter_metadata: { [RATE_LIMIT_FILTER_NAME]: { [PATH]: position } } } }
+    const config = isKeyedRateLimit(limit) ? callerLimits(limit) : totalLimit(limit)
+    return { ...matched, typed_per_filter_config: { [RATE_LIMIT_FILTER_NAME]: config } }
+  })
   return limits.some((limit) => !matchOf(limit)) ? routes : [...routes, route]
 }
 
@@ -143,19 +167,24 @@ const RULE = 'rule'
  *
  * @param actions - each item makes one descriptor from a request
  */
-function keyedLimits(total: TokenRate, actions: readonly object[][], descriptors: readonly object[]): AnyMessage {
+function keyedLimits(
+  total: TokenRate,
+  actions: readonly object[][],
+  descriptors: readonly object[],
+  maxBuckets = MAX_BUCKETS,
+): AnyMessage {
   const { '@type': _, ...config } = totalLimit(total.PerSecond > 0 ? total : UNLIMITED)
   return typedStruct('envoy.extensions.filters.http.local_ratelimit.v3.LocalRateLimit', {
     ...config,
     rate_limits: actions.map((each) => ({ actions: each })),
     descriptors,
-    max_dynamic_descriptors: MAX_BUCKETS,
+    max_dynamic_descriptors: maxBuckets,
   })
 }
 
-/** @param eachOf - the key for whose every value Envoy keeps a bucket */
-const descriptor = (rule: number, { Burst, PerSecond }: TokenRate, eachOf?: string) => ({
-  entries: [{ key: RULE, value: String(rule) }, ...(eachOf ? [{ key: eachOf }] : [])],
+/** @param eachOf - the keys for whose every value Envoy keeps a bucket */
+const descriptor = (rule: number, { Burst, PerSecond }: TokenRate, ...eachOf: string[]) => ({
+  entries: [{ key: RULE, value: String(rule) }, ...eachOf.map((key) => ({ key }))],
   token_bucket: { max_tokens: Burst, tokens_per_fill: PerSecond, fill_interval: '1s' },
 })
 
@@ -167,35 +196,67 @@ const celAction = (descriptor_key: string, text: string) => ({
   },
 })
 
-/**
- * Returns a CEL expression for the index of the first true condition, or for their number if none is true. It is a
- * balanced tree, because CEL limits nesting.
- */
-function firstTrue(conditions: readonly string[], offset = 0): string {
-  if (conditions.length === 0) return `'${offset}'`
-  const half = Math.ceil(conditions.length / 2)
-  const [left, right] = [conditions.slice(0, half), conditions.slice(half)]
-  return `(${left.join(' || ')} ? ${firstTrue(left.slice(0, -1), offset)} : ${firstTrue(right, offset + half)})`
+/** Returns a CEL expression for a sum. It is a balanced tree, because CEL limits nesting. */
+function sumOf(terms: readonly string[]): string {
+  if (terms.length < 2) return terms[0] ?? '0'
+  const half = Math.ceil(terms.length / 2)
+  return `(${sumOf(terms.slice(0, half))} + ${sumOf(terms.slice(half))})`
 }
 
 const CALLER_ID = 'connection.uri_san_peer_certificate'
 
-/** A name matches the end of a SPIFFE ID, and so applies in every datacenter and trust domain. */
-function callerLimits(limit: RateLimit): AnyMessage {
-  const { Callers, PerCaller } = limit
-  const rule = firstTrue(Callers.map(({ Name }) => `${CALLER_ID}.endsWith(${JSON.stringify(`/svc/${Name}`)})`))
-  return keyedLimits(
-    limit,
-    [[celAction(RULE, rule), celAction('caller', CALLER_ID)]],
-    [...Callers, ...(PerCaller ? [PerCaller] : [])].map((rate, index) => descriptor(index, rate, 'caller')),
+/**
+ * Returns the actions that describe a request's caller, and the descriptors with the callers' rates. Rule 0 is
+ * `PerCaller`. A name matches the end of a SPIFFE ID, and so applies in every datacenter and trust domain.
+ *
+ * @param eachOf - further keys that separate a caller's buckets
+ */
+function callerRules({ Callers, PerCaller }: RateLimit, ...eachOf: string[]) {
+  // At most one term of the sum may match.
+  const named = [...Map.groupBy(Callers, ({ Name }) => Name).values()].map(([first]) => first!)
+  const terms = named.map(
+    ({ Name }, at) => `(${CALLER_ID}.endsWith(${JSON.stringify(`/svc/${Name}`)}) ? ${at + 1} : 0)`,
   )
+  return {
+    actions: [celAction(RULE, sumOf(terms)), celAction('caller', CALLER_ID)],
+    descriptors: [PerCaller, ...named].flatMap((rate, rule) =>
+      rate ? [descriptor(rule, rate, 'caller', ...eachOf)] : [],
+    ),
+  }
+}
+
+function callerLimits(limit: RateLimit): AnyMessage {
+  const { actions, descriptors } = callerRules(limit)
+  return keyedLimits(limit, [actions], descriptors)
+}
+
+/** The key, in descriptors and in route metadata, whose value is a limit's position among the shared ones. */
+const PATH = 'path'
+
+const pathAction = (descriptor_key: string) => ({
+  metadata: {
+    descriptor_key,
+    metadata_key: { key: RATE_LIMIT_FILTER_NAME, path: [{ key: PATH }] },
+    source: 'ROUTE_ENTRY',
+  },
+})
+
+/**
+ * Returns one configuration for the limits that have the same callers, which would otherwise be repeated for each path.
+ * As at a gateway, the totals are descriptors.
+ */
+function sharedLimits(limits: readonly RateLimit[]): AnyMessage {
+  const { actions, descriptors } = callerRules(limits[0]!, PATH)
+  const totals = limits.flatMap((limit, position) => (limit.PerSecond > 0 ? [descriptor(position, limit)] : []))
+  const all = [[...actions, pathAction(PATH)], [pathAction(RULE)]]
+  return keyedLimits(UNLIMITED, all, [...descriptors, ...totals], MAX_BUCKETS * limits.length)
 }
 
 /** Whether a connection manager's inline routes have a limit for callers. */
 export const limitsCallers = ({ route_config }: AnyMessage & HttpConnectionManagerConfig): boolean =>
-  (route_config?.virtual_hosts ?? []).some(({ routes = [] }) =>
-    routes.some((route) => route.typed_per_filter_config?.[RATE_LIMIT_FILTER_NAME]?.['type_url']),
-  )
+  (route_config?.virtual_hosts ?? [])
+    .flatMap((host) => [host, ...(host.routes ?? [])])
+    .some(({ typed_per_filter_config: configs }) => configs?.[RATE_LIMIT_FILTER_NAME]?.['type_url'])
 
 /**
  * Returns the action that selects a limit if its path is the first that matches. Envoy's CEL takes only tiny regexes.
