@@ -63,6 +63,15 @@ for (const name of SCENARIOS) {
   })
 }
 
+test('with lanes, a new datacenter changes the L4 issuer rule only in ECDS', async () => {
+  const config = await proxyConfigOf(readScenario('prepared-query'))
+  const [before, after] = [render(config, {}, true), render(config, { Issuers: [issuer('dc9')] }, true)]
+  assert.deepEqual(after.listeners, before.listeners)
+  assert.doesNotMatch(JSON.stringify(after.listeners), /re\.extract/)
+  assert.match(JSON.stringify(after.extensionConfigs), /issuer=\(\?:CN=dc9[^"]+\/dc\/\(\?i:dc9\)/)
+  assert.doesNotMatch(JSON.stringify(after.extensionConfigs), /CN=dc1/)
+})
+
 test('a revoked upstream loses its endpoints, fails every handshake, and drains its listener', async () => {
   const config = await proxyConfigOf(readScenario('mesh-gateway-mode-remote'))
   const before = render(config, {})

@@ -8,12 +8,13 @@ import type { ProxyConfig } from '#mesh'
 import {
   checksCertificatePerConnection,
   connectionIssuerFilter,
+  discoveredIssuerFilters,
   httpIssuerFilter,
   networkIssuerFilters,
   requiresIssuerCheck,
 } from './resources/authorization/issuer-rbac.ts'
 import { chainPolicyName } from './resources/inbound/chain-policies.ts'
-import type { FilterChain, ProxyResources } from './resources/kinds.ts'
+import type { FilterChain, Listener, ProxyResources } from './resources/kinds.ts'
 import { isHttpChain, leadingHttpFilters, mapFilterChains, mapTerminalFilters } from './resources/listener-settings.ts'
 import type { RenderContext } from './resources/render-context.ts'
 import type { OutboundSettings } from './resources/sidecar-parts.ts'
@@ -25,6 +26,10 @@ import {
   trustedIssuerSdsSecrets,
   trustUpstreamIssuers,
 } from './resources/tls/issuer-secrets.ts'
+import { usesLanes } from './revocation/lanes/lanes.ts'
+
+const hasL4MeshChain = ({ filter_chains = [] }: Listener): boolean =>
+  filter_chains.some((chain) => isMeshTls(chain.transport_socket) && !isHttpChain(chain))
 
 /** The pipeline stage. A sidecar's outbound parts have no intentions, and rely on the secrets of its own part. */
 export function withIssuerChecks(
@@ -35,7 +40,10 @@ export function withIssuerChecks(
   if (config.Kind === 'mesh-gateway' || !config.IssuerPolicy || !requiresIssuerCheck(config.IssuerPolicy))
     return resources
   const policy = config.IssuerPolicy
-  const l4 = envoy.handshakeFilters ? networkIssuerFilters(config.TrustDomain, policy) : []
+  // Another proxy may be unable to retain its chains, and would close its connections to get these filters.
+  const hasLanes = 'ProxyID' in config && config.Kind === 'connect-proxy' && usesLanes(config, envoy)
+  const discovered = hasLanes && policy.Enforced ? discoveredIssuerFilters(config.TrustDomain, policy) : undefined
+  const l4 = discovered?.filters ?? (envoy.handshakeFilters ? networkIssuerFilters(config.TrustDomain, policy) : [])
   const isPerConnection = 'ProxyID' in config && checksCertificatePerConnection(config, envoy)
   const l7 = [httpIssuerFilter(policy)]
   const checked = (chain: FilterChain): FilterChain => {
@@ -64,6 +72,10 @@ export function withIssuerChecks(
     ...resources,
     listeners,
     secrets: [...resources.secrets, ...secrets],
+    ...(discovered &&
+      resources.listeners.some(hasL4MeshChain) && {
+        extensionConfigs: [...(resources.extensionConfigs ?? []), discovered.resource],
+      }),
     clusters: resources.clusters.map((cluster) => trustUpstreamIssuers(config, cluster)),
   }
 }

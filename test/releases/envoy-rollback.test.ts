@@ -13,6 +13,7 @@ import { identityOf } from '../support/envoy-service.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
 import { assertEchoes, hasEnded, STREAM_APPLICATIONS, startStream } from '../support/held-stream.ts'
+import { invite } from '../support/invited.ts'
 import { CHECK_STATS, checksAreHeld } from '../support/lane-checks.ts'
 import { POD_NODE, registerPod } from './mesh-data.ts'
 import { defaultsOf, PREVIOUS_RELEASE, releasedProgram } from './released.ts'
@@ -46,6 +47,9 @@ test('lanes stay open and revocable through a rollback and the next upgrade', as
     return stream
   }
   await allow('web', 'batch', 'cart')
+  // An invitation turns the issuer checks on.
+  datacenter.startGateway(await bed.address())
+  await invite(datacenter, 'dc2')
   const id = await registerPod(datacenter.client, { service: 'db', address: LOOPBACK, port, sidecarPort })
   const envoy = await startEnvoy(bed.programs, {
     folder: bed.root,
@@ -54,6 +58,15 @@ test('lanes stay open and revocable through a rollback and the next upgrade', as
     node: POD_NODE,
     extraStats: [CHECK_STATS],
   })
+  /** Envoy gives a drained chain ten minutes, so only the listener shows whether it has retained a chain. */
+  const hasIssuerRules = (...forms: readonly string[]) =>
+    eventually(`the public listener has the issuer rule with ${forms}`, async () => {
+      const query = { resource: 'dynamic_listeners', mask: 'active_state', name_regex: 'public_listener.*' }
+      const { body } = await envoy.admin.expect('GET', '/config_dump', { query })
+      for (const form of forms) assert.ok(String(body).includes(form), form)
+    })
+  const [inline, discovered] = ['re.extract', 'hanse_access_claims']
+  await hasIssuerRules(discovered)
   const [web, batch, cart] = await Promise.all([hold('web'), hold('batch'), hold('cart')])
   await checksAreHeld(envoy, 5)
 
@@ -61,6 +74,7 @@ test('lanes stay open and revocable through a rollback and the next upgrade', as
   datacenter = await startServer(releasedProgram(PREVIOUS_RELEASE))
   await allow('web', 'cart')
   await eventually("the previous release closes this build's lane", () => hasEnded(batch))
+  await hasIssuerRules(inline, discovered)
   const [laterWeb, laterCart] = await Promise.all([hold('web'), hold('cart')])
   await Promise.all([web, cart].map(assertEchoes))
 
@@ -68,7 +82,8 @@ test('lanes stay open and revocable through a rollback and the next upgrade', as
   datacenter = await startServer()
   await allow('web')
   await eventually('this build closes the lanes of both', () => [cart, laterCart].every(hasEnded))
-  await Promise.all([web, laterWeb].map(assertEchoes))
+  await hasIssuerRules(inline, discovered)
+  await Promise.all([web, laterWeb, await hold('web')].map(assertEchoes))
 })
 
 test('L7 intentions that rely on an inherited protocol are enforced after a rollback', async (context) => {

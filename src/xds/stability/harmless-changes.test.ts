@@ -5,7 +5,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { packAny } from '../messages.ts'
 import { PLAINTEXT_STAT_PREFIX } from '../plaintext.ts'
-import { typedStruct } from '../resources/authorization/issuer-rbac.ts'
+import { discoveredIssuerFilters, networkIssuerFilters, typedStruct } from '../resources/authorization/issuer-rbac.ts'
 import { jwtMetadataMatcher } from '../resources/authorization/json-web-tokens.ts'
 import { TOKEN_KEEPER_PREFIX } from '../resources/authorization/token-checks.ts'
 import { httpConnectionManager, luaFilter, tcpProxyFilter } from '../resources/http-manager.ts'
@@ -71,4 +71,16 @@ test('HTTP connections stay when a filter leaves a deprecated field, but not whe
   const deprecated = requiring({ metadata: claim('a') })
   const sourced = (role: string) => requiring({ sourced_metadata: { metadata_matcher: claim(role) } })
   assert.deepEqual([isHarmless(deprecated, sourced('a')), isHarmless(deprecated, sourced('b'))], [true, false])
+})
+
+test('connections stay when the issuer rule moves to ECDS, but not if it has never applied to them', () => {
+  const Issuers = [{ Datacenter: 'dc1', Subject: 'CN=dc1.1', CertPEM: '' }]
+  const policy = { Enforced: true, Issuers, RevokedSubjects: ['CN=dc2.1'], RevokedDatacenters: ['dc2'] }
+  const chain = (filters: readonly Filter[]) => [...filters, relay('public_listener')]
+  const inline = (Enforced: boolean) => chain(networkIssuerFilters('example.consul', { ...policy, Enforced }))
+  const discovered = chain(discoveredIssuerFilters('example.consul', policy).filters)
+  assert.ok(isHarmless(inline(true), discovered))
+  assert.ok(isHarmless(discovered, inline(true)))
+  assert.ok(!isHarmless(inline(false), discovered))
+  assert.ok(!isHarmless(chain([]), discovered))
 })

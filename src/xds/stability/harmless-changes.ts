@@ -7,9 +7,13 @@ import { isDeepStrictEqual } from 'node:util'
 import { IDENTITY_HEADERS } from '#codec'
 import { withOwnAllowedHeaders } from '../extensions/ext-authz.ts'
 import { withVmRestriction } from '../extensions/wasm.ts'
-import { typeUrlOf } from '../messages.ts'
+import { packAny, typeUrlOf } from '../messages.ts'
 import { PLAINTEXT_STAT_PREFIX } from '../plaintext.ts'
-import { ISSUER_FILTER_NAME } from '../resources/authorization/issuer-rbac.ts'
+import {
+  DISCOVERED_ISSUER_FILTERS,
+  ISSUER_FILTER_NAME,
+  ISSUER_STAT_PREFIX,
+} from '../resources/authorization/issuer-rbac.ts'
 import {
   DISCOVERED_JWT_PREFIX,
   TOKEN_KEEPER_PREFIX,
@@ -39,6 +43,7 @@ export interface ChangeScope {
 const TCP_PROXY = typeUrlOf('envoy.extensions.filters.network.tcp_proxy.v3.TcpProxy')
 const CONNECTION_LIMIT = 'envoy.filters.network.connection_limit'
 const SET_FILTER_STATE = 'envoy.filters.network.set_filter_state'
+const NETWORK_RBAC = 'envoy.filters.network.rbac'
 const ROUTER = 'envoy.filters.http.router'
 const httpFilterNames = (...names: string[]) => names.map((name) => `envoy.filters.http.${name}`)
 const OPTIONAL_HTTP_FILTERS = httpFilterNames('cors', 'header_to_metadata', 'grpc_http1_bridge')
@@ -50,8 +55,33 @@ const checksIssuer = ({ filters = [] }: FilterChain): boolean =>
     .flatMap((each) => [each, ...(connectionManagerOf(each)?.http_filters ?? [])])
     .some(({ name }) => name === ISSUER_FILTER_NAME)
 
+const discoversIssuers = ({ filters = [] }: FilterChain): boolean =>
+  filters.some(({ name }) => name === DISCOVERED_ISSUER_FILTERS.rbac)
+
+const ISSUER_RULE: Filter = {
+  name: NETWORK_RBAC,
+  typed_config: packAny('envoy.extensions.filters.network.rbac.v3.RBAC', { stat_prefix: ISSUER_STAT_PREFIX }),
+}
+
+/** The inline L4 issuer rule and the one in ECDS admit the same callers. */
+const withEitherIssuerRule = (chain: FilterChain): FilterChain => ({
+  ...chain,
+  filters: (chain.filters ?? []).map((filter) => {
+    if (filter.name === DISCOVERED_ISSUER_FILTERS.state) return { ...filter, name: ISSUER_FILTER_NAME }
+    return filter.name === DISCOVERED_ISSUER_FILTERS.rbac || isIssuerRule(filter) ? ISSUER_RULE : filter
+  }),
+})
+
+const isIssuerRule = (filter: Filter): boolean =>
+  filter.name === NETWORK_RBAC && settingsOf(filter)['stat_prefix'] === ISSUER_STAT_PREFIX
+
 /** Whether the connections of `earlier` may stay open, now that new connections get `current`. */
-export function isHarmlessChange(earlier: FilterChain, current: FilterChain, scope: ChangeScope): boolean {
+export const isHarmlessChange = (earlier: FilterChain, current: FilterChain, scope: ChangeScope): boolean =>
+  [earlier, current].some(discoversIssuers)
+    ? hasSameEssence(withEitherIssuerRule(earlier), withEitherIssuerRule(current), scope)
+    : hasSameEssence(earlier, current, scope)
+
+function hasSameEssence(earlier: FilterChain, current: FilterChain, scope: ChangeScope): boolean {
   // A restriction on requests must reach open HTTP connections, so their clients must reconnect.
   const reconnects = !isHttpChain(earlier) || reconnectFiltersOf(earlier).length > 0
   const ignoresIssuer = scope.keepsUnchecked && reconnects && !checksIssuer(earlier)
@@ -77,7 +107,7 @@ export function isHarmlessChange(earlier: FilterChain, current: FilterChain, sco
     ...rest,
     socket: socketEssence(socket, scope.isOutbound, ignoresIssuer),
     filters: filters
-      .filter((each) => matters(each) && !(ignoresIssuer && settingsOf(each)['stat_prefix'] === 'issuer'))
+      .filter((each) => matters(each) && !(ignoresIssuer && isIssuerRule(each)))
       .filter((each) => !(isPlaintext && (each === filters.at(-1) || each.name === SET_FILTER_STATE)))
       .map((each) => (isRouted && onlyRoutes(each) ? 'routed' : filterEssence(each, matters, scope))),
   })

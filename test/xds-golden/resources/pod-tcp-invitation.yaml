@@ -100,7 +100,7 @@ Listener lanes:tcp:local_app_shop_db_5432_tcp:
       on_match.action: {name: closed, typed_config: {value: closed, "@type": StringValue}}
     on_no_match.action: {name: closed, typed_config: {value: closed, "@type": StringValue}}
 Listener public_listener:10.1.0.3:20000:
-  xds: {version: eab9d8aeaa9b~switching.63cb9264e294e2a368ba6795.55c537752694, bytes: 37d9d498d3ce}
+  xds: {version: e24f8c47879f~switching.aca5199c4bb403950df0cf4e.db0ecaae0330, bytes: d8b0203ca585}
   same: address listener_filters socket_options traffic_direction access_log
   filter_chains:
   - filters:
@@ -116,7 +116,7 @@ Listener public_listener:10.1.0.3:20000:
           shared_with_upstream: TRANSITIVE
           factory_key: envoy.hashable_string
         "@type": Config
-    - name: hanse_mesh_issuer
+    - name: hanse_access
       typed_config:
         type_url: Config
         value.on_downstream_tls_handshake:
@@ -124,42 +124,7 @@ Listener public_listener:10.1.0.3:20000:
           factory_key: envoy.string
           format_string.text_format_source.inline_string: issuer=%DOWNSTREAM_PEER_ISSUER% %DOWNSTREAM_PEER_URI_SAN% %DOWNSTREAM_PEER_DNS_SAN%
         "@type": TypedStruct
-    - name: envoy.filters.network.rbac
-      typed_config:
-        type_url: RBAC
-        value:
-          stat_prefix: issuer
-          rules.policies.own_datacenter:
-            permissions: [{any: true}]
-            principals:
-            - filter_state:
-                key: mesh_caller
-                string_match.safe_regex.regex: issuer=CN=[\w.-]+ spiffe://ID\.consul/ns/default/dc/[\w.-]+/svc/[^/, ]+ [^/]*
-            condition:
-              id: 12
-              call_expr:
-                function: matches
-                args:
-                - id: 11
-                  call_expr:
-                    function: string
-                    args:
-                    - id: 10
-                      call_expr: {function: "_[_]", args: [{id: 8, ident_expr.name: filter_state}, {id: 9, const_expr.string_value: mesh_caller}]}
-                - id: 7
-                  call_expr:
-                    function: re.extract
-                    args:
-                    - id: 4
-                      call_expr:
-                        function: string
-                        args:
-                        - id: 3
-                          call_expr: {function: "_[_]", args: [{id: 1, ident_expr.name: filter_state}, {id: 2, const_expr.string_value: mesh_caller}]}
-                    - {id: 5, const_expr.string_value: "^issuer=CN=(\\S+)\\.\\d+ "}
-                    - {id: 6, const_expr.string_value: /ns/default/dc/(?i:\\Q\1\\E)/}
-            cel_config.enable_string_conversion: true
-        "@type": TypedStruct
+    - {name: hanse_access_claims, config_discovery: {config_source: {ads: {}, resource_api_version: V3}, type_urls: [RBAC]}}
     - name: hanse_certificate_expiry
       typed_config:
         type_url: Config
@@ -255,3 +220,17 @@ Secret issuers:dc1:
 Secret issuers:dc2:
   xds: {version: fbdf0b3dedc5, bytes: afdb685d4c0e}
   validation_context: {trusted_ca.inline_string: "issuer of dc2\n", max_verify_depth: 1}
+TypedExtensionConfig hanse_access_claims:
+  xds: {version: 1775d938e2d4, bytes: 21406f956012}
+  typed_config:
+    rules.policies.own_datacenter:
+      permissions: [{any: true}]
+      principals:
+      - filter_state:
+          key: mesh_caller
+          string_match.safe_regex.regex: issuer=(?:CN=dc1) spiffe://ID\.consul/ns/default/dc/(?i:dc1)/svc/[^/, ]+ [^/]*
+      - filter_state:
+          key: mesh_caller
+          string_match.safe_regex.regex: issuer=(?:CN=dc2) spiffe://ID\.consul/ns/default/dc/(?i:dc2)/svc/[^/, ]+ [^/]*
+    stat_prefix: issuer
+    "@type": RBAC

@@ -3,18 +3,25 @@
  * issuers. RBAC cannot read the issuer, so a `set_filter_state` filter stores it first.
  *
  * A change of issuers or of federated datacenters must not change a listener, because Envoy would drain the listener's
- * connections. The L7 rules are therefore only in the route table (revocation/route-rbac.ts), and the L4 rule does not
- * list datacenters.
+ * connections. The L7 rules are therefore only in the route table (revocation/route-rbac.ts). The L4 rule is in ECDS for a
+ * sidecar with lanes. Elsewhere it lists no datacenters, and Envoy compiles three regexes for each connection instead.
  */
 import { escapeRegex } from '#base'
 import { type EnvoyFeatures, type ProxyConfig, type ProxyIssuerPolicy, podFactsIn } from '#mesh'
 import { type AnyMessage, type EnvoyMessageName, type Message, packAny, typeUrlOf } from '../../messages.ts'
-import type { Filter, HttpFilter } from '../kinds.ts'
+import { discoveredFilter } from '../../stability/filter-discovery.ts'
+import type { ExtensionConfig, Filter, HttpFilter } from '../kinds.ts'
 
 type Principal = Message<'envoy.config.rbac.v3.Principal'>
 
 /** The name of the filter that stores the issuer. */
 export const ISSUER_FILTER_NAME = 'hanse_mesh_issuer'
+export const ISSUER_STAT_PREFIX = 'issuer'
+/**
+ * The names of the L4 filters if the rule is in ECDS. Release 0.6.0 knows them from gateways, and lets connections stay
+ * on a chain that has them. Other names would make a rollback close those connections.
+ */
+export const DISCOVERED_ISSUER_FILTERS = { state: 'hanse_access', rbac: 'hanse_access_claims' }
 /** The filter state of a connection that was accepted while the issuer policy was not enforced. */
 const ISSUER = { key: 'mesh_issuer', format: '%DOWNSTREAM_PEER_ISSUER%' }
 /**
@@ -142,12 +149,30 @@ export function networkIssuerFilters(trustDomain: string, policy: ProxyIssuerPol
     connectionIssuerFilter(policy),
     {
       name: 'envoy.filters.network.rbac',
-      typed_config: typedStruct('envoy.extensions.filters.network.rbac.v3.RBAC', { stat_prefix: 'issuer', rules }),
+      typed_config: typedStruct('envoy.extensions.filters.network.rbac.v3.RBAC', {
+        stat_prefix: ISSUER_STAT_PREFIX,
+        rules,
+      }),
     },
   ]
 }
 
 const ANY = [{ any: true }]
+
+/** Like networkIssuerFilters() for an enforced policy, but with one principal for each datacenter, in ECDS. */
+export function discoveredIssuerFilters(
+  trustDomain: string,
+  policy: ProxyIssuerPolicy,
+): { readonly filters: readonly Filter[]; readonly resource: ExtensionConfig } {
+  const principals = matchingIssuerPrincipals(trustDomain, policy.Issuers)
+  // Envoy rejects a policy without principals. Without a policy, it denies all callers.
+  const policies = { ...(principals.length > 0 && { own_datacenter: { permissions: ANY, principals } }) }
+  const { filter, resource } = discoveredFilter(
+    DISCOVERED_ISSUER_FILTERS.rbac,
+    packAny('envoy.extensions.filters.network.rbac.v3.RBAC', { stat_prefix: ISSUER_STAT_PREFIX, rules: { policies } }),
+  )
+  return { filters: [{ ...connectionIssuerFilter(policy), name: DISCOVERED_ISSUER_FILTERS.state }, filter], resource }
+}
 
 function l4Policies(trustDomain: string, { Issuers }: ProxyIssuerPolicy): object {
   // The primary datacenter shortens datacenter names that are too long for a certificate subject. The generic
