@@ -112,6 +112,8 @@ export function resolveEnvoyFeatures(build: EnvoyBuild) {
     selectsInstances: hasHashableString,
     /** Envoy accepts X25519MLKEM768. Other versions, and FIPS builds, may reject every resource that names it. */
     hybridKeyExchange: tls === 'BoringSSL' && since(1, 36, 2),
+    /** A cluster keeps the TLS sessions of each SNI apart. Earlier versions offer any session to any endpoint. */
+    cachesSessionsBySni: since(1, 40),
     /** Network filters can read the client certificate, such as its issuer, after the TLS handshake. */
     handshakeFilters: since(1, 37),
     /** The Lua filter can drain a connection, which moves HTTP clients off a retained filter chain. */

@@ -1,5 +1,6 @@
 /**
- * Instance routing: a caller in another datacenter selects one instance behind the mesh gateways by SNI. Pure.
+ * Instance routing: a caller in another datacenter selects one instance behind the mesh gateways by SNI. A caller that
+ * dials sidecars directly sends the same SNIs, because Envoy caches TLS sessions by SNI. Pure.
  *
  * An instance SNI is `[<port>.port.]i--<key>[-<subset>].<service SNI>`. The key shares one label with the subset,
  * because sidecars of every release accept any single label in that position. A gateway that has no healthy instance
@@ -53,6 +54,22 @@ export function parseInstanceSni(sni: string): { readonly key: string; readonly 
 
 /** Whether an instance accepts instance SNIs. A terminating gateway accepts only its services' exact SNIs. */
 export const acceptsInstanceSni = ({ Service }: CheckServiceNode): boolean => Service?.Kind !== 'terminating-gateway'
+
+/**
+ * The most instances to which a direct caller sends instance SNIs. With more, Envoy's session cache would evict each
+ * ticket before its use, and the SNIs would only make every update of the endpoints four times as large.
+ */
+const MAX_RESUMED_INSTANCES = 64
+
+/** A terminating gateway, a Connect-native application and an escape-hatch listener may match the exact SNI. */
+const isRegularSidecar = ({ Service }: CheckServiceNode): boolean =>
+  Service?.Kind === 'connect-proxy' && !Service.Proxy.Config?.['envoy_public_listener_json']
+
+/** Returns the wildcard for a target whose instances are dialed directly; undefined if they get the target's own SNI. */
+export const directInstanceSni = (target: Target, instances: readonly CheckServiceNode[]): string | undefined =>
+  instances.length > 0 && instances.length <= MAX_RESUMED_INSTANCES && instances.every(isRegularSidecar)
+    ? instanceSniWildcard(target)
+    : undefined
 
 const META_KEY = 'hanse-instance-routing'
 const CONFIRMED = 'confirmed'

@@ -133,7 +133,7 @@ const UPSTREAM_CLUSTER_STAGES: readonly Stage<UpstreamClusterConfig, RenderConte
     ...none,
     secrets: peerRootsSecrets(config.cluster),
     clusters: renderUpstreamCluster(config, config.cluster, config.use, context),
-    endpoints: clusterEndpoints(config.cluster),
+    endpoints: clusterEndpoints(config.cluster, context.envoy),
   }),
   withHopSettings,
   withIgnoredMarks,

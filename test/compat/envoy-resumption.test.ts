@@ -1,17 +1,18 @@
 /**
- * A resumed TLS session outlasts no deny, eviction, removed root or expired certificate, at the real Envoy of a pod with
- * a fixed identity. The test holds the keys of the CAs.
+ * TLS sessions between real Envoys resume with several instances. A resumed session outlasts no deny, eviction, removed
+ * root or expired certificate, at a pod with a fixed identity. The test of that holds the keys of the CAs.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { createServer } from 'node:http'
-import type { AddressInfo } from 'node:net'
+import { type AddressInfo, connect as connectTcp } from 'node:net'
 import { test } from 'node:test'
-import { connect } from 'node:tls'
+import { connect, createServer as createTlsServer } from 'node:tls'
 import { createCertificateAuthority, FederationMember, MeshIssuer, type PemCertAndKey, signerFromPem } from '#codec'
 import { findFreePorts } from '#local'
 import { serviceSpiffeId } from '#mesh'
-import { startEnvoy } from '../support/envoy.ts'
+import { type Envoy, OLD_ENVOY, startEnvoy } from '../support/envoy.ts'
+import { identityOf } from '../support/envoy-service.ts'
 import { eventually } from '../support/eventually.ts'
 import { TestBed } from '../support/federation.ts'
 import { echoApplication, HeldConnection, worksOnce } from '../support/held-connection.ts'
@@ -144,5 +145,114 @@ test('a resumed session has no more access than a new one', async (t) => {
     const resumed = await call(Port, 'http', forged, (await call(Port, 'http', forged)).ticket)
     assert.deepEqual([resumed.isResumed, resumed.works], [true, false], 'a resumed session keeps its issuer')
     await assertEnds(Port, leaf(issuers.dc2, 'web', 'dc2'), () => setTrust('dc2'))
+  })
+})
+
+async function sumOf({ admin }: Envoy, filter: string): Promise<number> {
+  const { body } = await admin.expect('GET', '/stats', { query: { filter } })
+  return [...String(body).matchAll(/: (\d+)$/gm)].reduce((sum, [, value]) => sum + Number(value), 0)
+}
+
+test('sessions resume with several instances', async (t) => {
+  const bed = new TestBed()
+  t.after(() => bed.stop())
+  const [http = 0, server = 0, serf_lan = 0, serf_wan = 0, grpc = 0, ...free] = await findFreePorts(16)
+  const [plain = 0, subset = 0, query = 0, other = 0, ingressPort = 0] = free.splice(0, 5)
+  const datacenter = await bed.make({ name: 'dc1', ports: { http, dns: -1, server, serf_lan, serf_wan, grpc } })
+  datacenter.startServer()
+  await datacenter.ready()
+  const put = (path: string, body: object) => datacenter.client.expect('PUT', `/v1/${path}`, { body })
+  const register = (body: object) => put('agent/service/register', { Address: LOOPBACK, ...body })
+  const extraStats = ['cluster.*.ssl.session_reused']
+  const start = (id: string, more = {}) =>
+    startEnvoy(bed.programs, { folder: bed.root, datacenter, id, extraStats, ...more })
+  const works = (port: number) => worksOnce(new HeldConnection(connectTcp(port, LOOPBACK), 'tcp'))
+  const application = echoApplication()
+  await once(application.listen(0, LOOPBACK).unref(), 'listening')
+  t.after(() => application.close())
+  const { port: Port } = application.address() as AddressInfo
+  const addSidecar = (service: string, ID: string, more: object = {}, port = free.pop()) => {
+    const proxy = { DestinationServiceName: service, LocalServicePort: Port, ...more }
+    return register({ Kind: 'connect-proxy', ID, Name: `${service}-proxy`, Port: port, Proxy: proxy })
+  }
+  await put('config', { Kind: 'service-intentions', Name: '*', Sources: [{ Name: '*', Action: 'allow' }] })
+  await put('config', { Kind: 'service-resolver', Name: 'db', Subsets: { all: { Filter: 'Service.Port != 1' } } })
+  await put('config', { Kind: 'service-resolver', Name: 'subset', Redirect: { Service: 'db', ServiceSubset: 'all' } })
+  await datacenter.client.expect('POST', '/v1/query', { body: { Name: 'any-db', Service: { Service: 'db' } } })
+  const Listeners = [{ Port: ingressPort, Services: [{ Name: 'db' }] }]
+  await put('config', { Kind: 'ingress-gateway', Name: 'ingress', Listeners })
+  await register({ Kind: 'ingress-gateway', Name: 'ingress' })
+  // A pod's listener closes a connection whose SNI it does not know.
+  await addSidecar('db', 'pod', { Config: { additional_proxy_ids: [] } })
+  for (const id of ['machine', 'taken-over']) await addSidecar('db', id)
+  const Upstreams = [
+    { DestinationName: 'db', LocalBindPort: plain },
+    { DestinationName: 'subset', LocalBindPort: subset },
+    { DestinationName: 'any-db', DestinationType: 'prepared_query', LocalBindPort: query },
+    { DestinationName: 'other', LocalBindPort: other },
+  ]
+  await addSidecar('web', 'web', { Upstreams })
+  const [web, ingress] = await Promise.all([
+    start('web'),
+    start('ingress'),
+    start('pod'),
+    start('machine'),
+    start('taken-over', { binary: OLD_ENVOY, startedByConsul: true }),
+  ])
+
+  async function assertResumes(caller: Envoy, port: number): Promise<void> {
+    const counters = () =>
+      Promise.all(['handshake', 'session_reused'].map((name) => sumOf(caller, `^cluster.*ssl.${name}$`)))
+    const bursts = async (count: number) => {
+      for (let burst = 0; burst < count; burst++)
+        assert.ok((await Promise.all(Array.from({ length: 4 }, () => works(port)))).every(Boolean))
+    }
+    await eventually('calls succeed', () => bursts(4))
+    const [handshakesBefore = 0, resumedBefore = 0] = await counters()
+    await bursts(10)
+    const [handshakes = 0, resumed = 0] = await counters()
+    assert.equal(handshakes - handshakesBefore, 40)
+    assert.ok(resumed - resumedBefore >= 38, `${resumed - resumedBefore} of 40 sessions resumed`)
+  }
+
+  await t.test('of a service', () => assertResumes(web, plain))
+  await t.test('of a subset', () => assertResumes(web, subset))
+  await t.test('of a prepared query', () => assertResumes(web, query))
+  await t.test('from an ingress gateway', () => assertResumes(ingress, ingressPort))
+
+  await t.test('and a further instance replaces no cluster', async () => {
+    const replaced = () => sumOf(ingress, 'cluster_modified')
+    const before = await replaced()
+    await addSidecar('db', 'further')
+    const further = await start('further')
+    await eventually(
+      'the instance gets calls',
+      async () => (await works(ingressPort)) && (await sumOf(further, 'ssl.handshake')) > 0,
+    )
+    await assertResumes(ingress, ingressPort)
+    assert.equal(await replaced(), before)
+  })
+
+  await t.test("but only a sidecar gets its instance's SNI, also if another program takes its address", async () => {
+    let sni = ''
+    const program = createTlsServer(await identityOf(datacenter, 'other'), (socket) => {
+      sni = String(socket.servername)
+      socket.on('error', () => undefined).pipe(socket)
+    })
+    await once(program.listen(0, LOOPBACK).unref(), 'listening')
+    t.after(() => program.close())
+    const { port } = program.address() as AddressInfo
+    const gets = (pattern: RegExp) =>
+      eventually(`the SNI is ${pattern}`, async () => (await works(other)) && pattern.test(sni))
+    await put('config', { Kind: 'terminating-gateway', Name: 'exit', Services: [{ Name: 'other' }] })
+    for (const successor of [
+      { Name: 'other', Connect: { Native: true } },
+      { Name: 'exit', Kind: 'terminating-gateway' },
+    ]) {
+      await addSidecar('other', 'other', {}, port)
+      await gets(/^i--[0-9a-f]{12}\.other\.default\./)
+      await register({ ID: 'other', Port: port, ...successor })
+      await gets(/^other\.default\./)
+    }
   })
 })

@@ -137,7 +137,7 @@ export interface Pod {
 
 /**
  * Starts and registers a stand-in for a pod's sidecar. It requires mTLS and responds with the pod's name and the SNI up
- * to the service name. It speaks only HTTP/2 on the port named `grpc`.
+ * to the service name, without the instance key. It speaks only HTTP/2 on the port named `grpc`.
  */
 export async function startPod(pod: Pod): Promise<void> {
   const { name, address, services, datacenter = world.dc1 } = pod
@@ -147,7 +147,10 @@ export async function startPod(pod: Pod): Promise<void> {
       identities.set(service, await identityOf(datacenter, service)),
     )
   }
-  const selection = (sni: unknown) => String(sni).split('.default.')[0]!
+  const selection = (sni: unknown) =>
+    String(sni)
+      .split('.default.')[0]!
+      .replace(/i--[0-9a-f]{12}[.-]/, '')
   const answer = (socket: unknown) => `${name} ${selection((socket as TLSSocket).servername)}`
   const http = createHttpServer({ keepAliveTimeout: 0 }, ({ socket }, response) => response.end(answer(socket)))
   const http2 = createHttp2Server(({ socket }, response) => response.end(`${answer(socket)} h2`))

@@ -11,6 +11,7 @@ import {
   type Upstream,
 } from '#codec'
 import { deepFreeze } from '../entries/deep-freeze.ts'
+import { directInstanceSni } from '../instance-routing.ts'
 import { PREPARED_QUERY_PREFIX, preparedQuerySni, serviceSni, serviceSpiffeId, upstreamId } from '../names.ts'
 import { msgpackToJsonObject } from '../opaque-config.ts'
 import { POD_UID_META_KEY } from '../pod-registration.ts'
@@ -57,8 +58,12 @@ export function buildPreparedQueryUpstream(
   // If the results include pods, send the service's SNI instead of the query's. A pod's sidecar may serve several
   // services, and selects the service by SNI.
   const hasPods = found?.Nodes?.some(({ Service }) => Service?.Meta?.[POD_UID_META_KEY] !== undefined)
-  const SNI =
-    found && hasPods ? serviceSni(trustDomain, { service: found.Service, subset: '', datacenter: where }) : Name
+  const ofService = serviceSni(trustDomain, { service: found?.Service ?? '', subset: '', datacenter: where })
+  const SNI = hasPods ? ofService : Name
+  const InstanceSNI = directInstanceSni(
+    { SNI: ofService, Service: found?.Service ?? '', ServiceSubset: '', Datacenter: where },
+    found?.Nodes ?? [],
+  )
   const ForwardsMarks = forwardsMarks({ Name, SNI: Name, Peer: '' }, { Protocol }, { instances: found?.Nodes ?? [] })
   const target = { Name, TargetID: ID, Datacenter: where, SNI, SpiffeIDs, Gateway: 'none' as const, ForwardsMarks }
   const node = `resolver:${ID}`
@@ -80,7 +85,13 @@ export function buildPreparedQueryUpstream(
       Limits: parseUpstreamLimits(Config),
       Config,
     },
-    clusters: [{ Name, ConnectTimeoutMs, Targets: [{ ...target, ConnectTimeoutMs, Endpoints, Pending }] }],
+    clusters: [
+      {
+        Name,
+        ConnectTimeoutMs,
+        Targets: [{ ...target, ...(InstanceSNI && { InstanceSNI }), ConnectTimeoutMs, Endpoints, Pending }],
+      },
+    ],
     // A prepared query upstream is reachable only through its listener, not by virtual IP.
     addresses: () => ({ shared: [], own: [] }),
     podPorts: () => [],

@@ -8,6 +8,7 @@
 import { NS_PER_MS } from '#base'
 import type { CompiledDiscoveryChain, DiscoveryGraphNode, DiscoveryTarget } from '#codec'
 import { routeToTarget } from '../datacenter-route.ts'
+import { directInstanceSni } from '../instance-routing.ts'
 import { serviceSpiffeId } from '../names.ts'
 import { getClusterSetLbPolicy } from './cluster-set.ts'
 import { buildTargetEndpoints, type EndpointSources, withTerminatingFallback } from './endpoints.ts'
@@ -114,11 +115,13 @@ function resolveTarget(
     return { ...resolvePeerTarget(Name, target, imported, () => sources.gateways(sources.datacenter)), ForwardsMarks }
   const Endpoints = buildTargetEndpoints(target, { ...sources, instances: () => instances })
   const Prefers = localityPreferenceOf(target, sources.datacenter)
+  const InstanceSNI = directInstanceSni(target, instances)
   return {
     Name,
     TargetID: target.ID,
     Datacenter: target.Datacenter,
     SNI: target.SNI,
+    ...(InstanceSNI && { InstanceSNI }),
     // Expect the service's SPIFFE ID even for an external service, because its terminating gateway presents a
     // certificate for that service.
     SpiffeIDs: [serviceSpiffeId(trustDomain, target.Datacenter, target.Service)],

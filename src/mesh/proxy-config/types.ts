@@ -476,6 +476,8 @@ export interface ResolvedTarget {
   readonly TargetID: string
   readonly Datacenter: string
   readonly SNI: string
+  /** The wildcard for the SNIs of single `Endpoints` (instance-routing.ts), if all of them accept those. Envoy only. */
+  readonly InstanceSNI?: string
   /** The identities accepted in the certificate that an endpoint presents; empty for a target outside the mesh. */
   readonly SpiffeIDs: readonly string[]
   /** The mesh gateway mode: direct, through the local gateways, or through the gateways of the target's datacenter. */

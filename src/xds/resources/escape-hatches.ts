@@ -40,7 +40,7 @@ import {
   mapTerminalFilters,
 } from './listener-settings.ts'
 import type { RenderContext } from './render-context.ts'
-import { alpnProtocols, downstreamMtlsSocket } from './tls/tls.ts'
+import { alpnProtocols, downstreamMtlsSocket, sendingHostSni, sendsHostSni } from './tls/tls.ts'
 import { TLS_INSPECTOR } from './values.ts'
 
 /** A proxy's resources, and the name of the public listener if an override has replaced it. */
@@ -148,10 +148,12 @@ export function withCustomUpstreamClusters(
 }
 
 /** Adds the mesh's mTLS to a custom upstream cluster, unless that cluster sets its own transport socket. */
-const withMeshTls = (own: Cluster, replaced: Cluster | undefined): Cluster => ({
-  ...(replaced?.transport_socket ? { transport_socket: replaced.transport_socket } : {}),
-  ...own,
-})
+function withMeshTls(own: Cluster, replaced: Cluster | undefined): Cluster {
+  const tls = replaced?.transport_socket
+  if (!tls) return own
+  // Only the host names in the server's endpoints are SNIs.
+  return { transport_socket: sendsHostSni(tls) ? sendingHostSni(tls, own.type === 'EDS') : tls, ...own }
+}
 
 /**
  * Adds mTLS and intentions to a custom public listener.

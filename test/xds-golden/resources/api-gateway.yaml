@@ -2,7 +2,7 @@
 # "same" refers to the lane above. Written by `npm run xds:golden`.
 
 Cluster AnyHTTP~shop_api.default.dc1.internal.ID.consul:
-  xds: {version: dba34851d6c1, bytes: fb8bf6dea7a8}
+  xds: {version: c1b2297385c5, bytes: f2ccaa88639b}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -24,7 +24,8 @@ Cluster AnyHTTP~shop_api.default.dc1.internal.ID.consul:
           default_validation_context.match_typed_subject_alt_names: [{san_type: URI, matcher.exact: spiffe://ID.consul/ns/default/dc/dc1/svc/shop_api}]
           validation_context_sds_secret_config: {name: roots, sds_config: {ads: {}, resource_api_version: V3}}
       sni: shop_api.default.dc1.internal.ID.consul
-      max_session_keys: 32
+      max_session_keys: 128
+      auto_host_sni: true
       "@type": UpstreamTlsContext
   common_lb_config: {healthy_panic_threshold.value: 33, update_merge_window: 0s}
   alt_stat_name: AnyHTTP~shop_api.default.dc1.internal.ID.consul
@@ -36,10 +37,14 @@ Cluster AnyHTTP~shop_api.default.dc1.internal.ID.consul:
       enable_trailers: true
     "@type": HttpProtocolOptions
 ClusterLoadAssignment AnyHTTP~shop_api.default.dc1.internal.ID.consul:
-  xds: {version: 0b985247136f, bytes: 0b985247136f}
+  xds: {version: e3b6bcc8c269, bytes: e3b6bcc8c269}
   endpoints:
   - lb_endpoints:
-    - {endpoint.address.socket_address: {address: 10.1.0.2, port_value: 20000}, health_status: HEALTHY, load_balancing_weight: 1}
+    - endpoint:
+        address.socket_address: {address: 10.1.0.2, port_value: 20000}
+        hostname: i--a8c296ac04fd.shop_api.default.dc1.internal.ID.consul
+      health_status: HEALTHY
+      load_balancing_weight: 1
 Listener http:10.1.9.1:443:
   xds: {version: 49b816822f00~plain.2b38524ab28390c6ba372a18.ae622b945160, bytes: e770d9320be9}
   address.socket_address: {address: 10.1.9.1, port_value: 443}

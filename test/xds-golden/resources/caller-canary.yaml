@@ -4,7 +4,7 @@
 effects: []
 Cluster AnyHTTP~shop_api.default.dc1.internal.ID.consul: absent
 Cluster canary.shop_api.default.dc1.internal.ID.consul:
-  xds: {version: d41a47c04783, bytes: 6f75f788e522}
+  xds: {version: 52f00d7df167, bytes: a3e0d29a4207}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -26,7 +26,8 @@ Cluster canary.shop_api.default.dc1.internal.ID.consul:
           default_validation_context.match_typed_subject_alt_names: [{san_type: URI, matcher.exact: spiffe://ID.consul/ns/default/dc/dc1/svc/shop_api}]
           validation_context_sds_secret_config: {name: roots, sds_config: {ads: {}, resource_api_version: V3}}
       sni: canary.shop_api.default.dc1.internal.ID.consul
-      max_session_keys: 32
+      max_session_keys: 128
+      auto_host_sni: true
       "@type": UpstreamTlsContext
   common_lb_config: {healthy_panic_threshold.value: 33, update_merge_window: 0s}
   alt_stat_name: canary.shop_api.default.dc1.internal.ID.consul
@@ -38,7 +39,7 @@ Cluster canary.shop_api.default.dc1.internal.ID.consul:
       enable_trailers: true
     "@type": HttpProtocolOptions
 Cluster shop_api.default.dc1.internal.ID.consul:
-  xds: {version: 552eeb4c9b4e, bytes: 4fbc5564f213}
+  xds: {version: dbbc17941c89, bytes: 9ca5f2d0b61a}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -60,7 +61,8 @@ Cluster shop_api.default.dc1.internal.ID.consul:
           default_validation_context.match_typed_subject_alt_names: [{san_type: URI, matcher.exact: spiffe://ID.consul/ns/default/dc/dc1/svc/shop_api}]
           validation_context_sds_secret_config: {name: roots, sds_config: {ads: {}, resource_api_version: V3}}
       sni: shop_api.default.dc1.internal.ID.consul
-      max_session_keys: 32
+      max_session_keys: 128
+      auto_host_sni: true
       "@type": UpstreamTlsContext
   common_lb_config: {healthy_panic_threshold.value: 33, update_merge_window: 0s}
   alt_stat_name: shop_api.default.dc1.internal.ID.consul
@@ -74,10 +76,14 @@ Cluster shop_api.default.dc1.internal.ID.consul:
 ClusterLoadAssignment AnyHTTP~shop_api.default.dc1.internal.ID.consul: absent
 ClusterLoadAssignment canary.shop_api.default.dc1.internal.ID.consul: {xds: {version: d9865a7652ca, bytes: d9865a7652ca}}
 ClusterLoadAssignment shop_api.default.dc1.internal.ID.consul:
-  xds: {version: bdd199c23a10, bytes: bdd199c23a10}
+  xds: {version: c884e03a31b1, bytes: c884e03a31b1}
   endpoints:
   - lb_endpoints:
-    - {endpoint.address.socket_address: {address: 10.1.0.2, port_value: 20000}, health_status: HEALTHY, load_balancing_weight: 1}
+    - endpoint:
+        address.socket_address: {address: 10.1.0.2, port_value: 20000}
+        hostname: i--a8c296ac04fd.shop_api.default.dc1.internal.ID.consul
+      health_status: HEALTHY
+      load_balancing_weight: 1
 RouteConfiguration shop_api?protocol=http:
   xds: {version: d5b253633f8c, bytes: 87c86d1ed54c}
   same: response_headers_to_remove validate_clusters request_headers_to_remove

@@ -38,7 +38,7 @@ Cluster c225dc1c~shop_db.default.dc2.internal.ID.consul:
   alt_stat_name: c225dc1c~shop_db.default.dc2.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster failover-target~00~shop_db.default.dc1.internal.ID.consul:
-  xds: {version: 48cc75935981, bytes: c0b746e48c4c}
+  xds: {version: 8d8b935b7dfc, bytes: 0aaa0c06d6a7}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -54,13 +54,14 @@ Cluster failover-target~00~shop_db.default.dc1.internal.ID.consul:
           default_validation_context.match_typed_subject_alt_names: [{san_type: URI, matcher.exact: spiffe://ID.consul/ns/default/dc/dc1/svc/shop_db}]
           validation_context_sds_secret_config: {name: roots, sds_config: {ads: {}, resource_api_version: V3}}
       sni: shop_db.default.dc1.internal.ID.consul
-      max_session_keys: 32
+      max_session_keys: 128
+      auto_host_sni: true
       "@type": UpstreamTlsContext
   common_lb_config: {healthy_panic_threshold.value: 1, update_merge_window: 0s}
   alt_stat_name: failover-target~00~shop_db.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster failover-target~01~shop_db.default.dc1.internal.ID.consul:
-  xds: {version: 6563c5a1ab01, bytes: cd50a3ccfb7c}
+  xds: {version: 841bdce2caf7, bytes: 88c8b5319db9}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -81,13 +82,14 @@ Cluster failover-target~01~shop_db.default.dc1.internal.ID.consul:
           default_validation_context.match_typed_subject_alt_names: [{san_type: URI, matcher.exact: spiffe://ID.consul/ns/default/dc/dc2/svc/shop_db}]
           validation_context_sds_secret_config: {name: roots, sds_config: {ads: {}, resource_api_version: V3}}
       sni: shop_db.default.dc2.internal.ID.consul
-      max_session_keys: 32
+      max_session_keys: 128
+      auto_host_sni: true
       "@type": UpstreamTlsContext
   common_lb_config: {healthy_panic_threshold.value: 1, update_merge_window: 0s}
   alt_stat_name: failover-target~01~shop_db.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster failover-target~0~shop_db.default.dc1.internal.ID.consul:
-  xds: {version: 29737ed996eb, bytes: e8d10478d979}
+  xds: {version: 7a395c9fced7, bytes: 07a3dcdc020f}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -113,13 +115,14 @@ Cluster failover-target~0~shop_db.default.dc1.internal.ID.consul:
           default_validation_context.match_typed_subject_alt_names: [{san_type: URI, matcher.exact: spiffe://ID.consul/ns/default/dc/dc1/svc/shop_db}]
           validation_context_sds_secret_config: {name: roots, sds_config: {ads: {}, resource_api_version: V3}}
       sni: shop_db.default.dc1.internal.ID.consul
-      max_session_keys: 32
+      max_session_keys: 128
+      auto_host_sni: true
       "@type": UpstreamTlsContext
   common_lb_config: {healthy_panic_threshold.value: 1, update_merge_window: 0s}
   alt_stat_name: failover-target~0~shop_db.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster failover-target~1~shop_db.default.dc1.internal.ID.consul:
-  xds: {version: 7f09e559274f, bytes: 6ff93ead6d64}
+  xds: {version: ad35f48d80dc, bytes: 98eb45f8cd4e}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -150,7 +153,8 @@ Cluster failover-target~1~shop_db.default.dc1.internal.ID.consul:
           default_validation_context.match_typed_subject_alt_names: [{san_type: URI, matcher.exact: spiffe://ID.consul/ns/default/dc/dc2/svc/shop_db}]
           validation_context_sds_secret_config: {name: roots, sds_config: {ads: {}, resource_api_version: V3}}
       sni: shop_db.default.dc2.internal.ID.consul
-      max_session_keys: 32
+      max_session_keys: 128
+      auto_host_sni: true
       "@type": UpstreamTlsContext
   common_lb_config: {healthy_panic_threshold.value: 1, update_merge_window: 0s}
   alt_stat_name: failover-target~1~shop_db.default.dc1.internal.ID.consul
@@ -208,30 +212,42 @@ ClusterLoadAssignment c225dc1c~shop_db.default.dc2.internal.ID.consul:
   endpoints:
   - lb_endpoints: [{endpoint.address.socket_address: {address: 10.1.9.1, port_value: 8443}, health_status: HEALTHY, load_balancing_weight: 1}]
 ClusterLoadAssignment failover-target~00~shop_db.default.dc1.internal.ID.consul:
-  xds: {version: 6af21004fb41, bytes: 6af21004fb41}
+  xds: {version: f1f334870e79, bytes: f1f334870e79}
   endpoints:
   - lb_endpoints:
-    - {endpoint.address.socket_address: {address: 10.1.0.3, port_value: 20000}, health_status: HEALTHY, load_balancing_weight: 1}
+    - endpoint:
+        address.socket_address: {address: 10.1.0.3, port_value: 20000}
+        hostname: i--a4e32a86986d.shop_db.default.dc1.internal.ID.consul
+      health_status: HEALTHY
+      load_balancing_weight: 1
   policy.overprovisioning_factor: 100000
 ClusterLoadAssignment failover-target~01~shop_db.default.dc1.internal.ID.consul:
-  xds: {version: 87c135a665ae, bytes: 87c135a665ae}
+  xds: {version: 7b8baba06aaf, bytes: 7b8baba06aaf}
   endpoints:
   - lb_endpoints:
-    - endpoint.address.socket_address: {address: 10.1.0.103, port_value: 20000}
+    - endpoint:
+        address.socket_address: {address: 10.1.0.103, port_value: 20000}
+        hostname: i--be3df5d0a38e.shop_db.default.dc2.internal.ID.consul
       health_status: HEALTHY
       load_balancing_weight: 1
   policy.overprovisioning_factor: 100000
 ClusterLoadAssignment failover-target~0~shop_db.default.dc1.internal.ID.consul:
-  xds: {version: 96170b3fb0cd, bytes: 96170b3fb0cd}
+  xds: {version: 350ab69dfe04, bytes: 350ab69dfe04}
   endpoints:
   - lb_endpoints:
-    - {endpoint.address.socket_address: {address: 10.1.0.3, port_value: 20000}, health_status: HEALTHY, load_balancing_weight: 1}
+    - endpoint:
+        address.socket_address: {address: 10.1.0.3, port_value: 20000}
+        hostname: i--a4e32a86986d.shop_db.default.dc1.internal.ID.consul
+      health_status: HEALTHY
+      load_balancing_weight: 1
   policy.overprovisioning_factor: 100000
 ClusterLoadAssignment failover-target~1~shop_db.default.dc1.internal.ID.consul:
-  xds: {version: 75d27e73e701, bytes: 75d27e73e701}
+  xds: {version: 26d56b21c839, bytes: 26d56b21c839}
   endpoints:
   - lb_endpoints:
-    - endpoint.address.socket_address: {address: 10.1.0.103, port_value: 20000}
+    - endpoint:
+        address.socket_address: {address: 10.1.0.103, port_value: 20000}
+        hostname: i--be3df5d0a38e.shop_db.default.dc2.internal.ID.consul
       health_status: HEALTHY
       load_balancing_weight: 1
   policy.overprovisioning_factor: 100000

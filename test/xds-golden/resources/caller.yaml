@@ -2,7 +2,7 @@
 # "same" refers to the lane above. Written by `npm run xds:golden`.
 
 Cluster AnyHTTP~shop_api.default.dc1.internal.ID.consul:
-  xds: {version: 9b03f342f36c, bytes: 3b225b79f7c1}
+  xds: {version: 63a94064ec8e, bytes: 3c495ecbc63f}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -24,7 +24,8 @@ Cluster AnyHTTP~shop_api.default.dc1.internal.ID.consul:
           default_validation_context.match_typed_subject_alt_names: [{san_type: URI, matcher.exact: spiffe://ID.consul/ns/default/dc/dc1/svc/shop_api}]
           validation_context_sds_secret_config: {name: roots, sds_config: {ads: {}, resource_api_version: V3}}
       sni: shop_api.default.dc1.internal.ID.consul
-      max_session_keys: 32
+      max_session_keys: 128
+      auto_host_sni: true
       "@type": UpstreamTlsContext
   common_lb_config: {healthy_panic_threshold.value: 33, update_merge_window: 0s}
   alt_stat_name: AnyHTTP~shop_api.default.dc1.internal.ID.consul
@@ -54,7 +55,7 @@ Cluster original-destination:
   upstream_bind_config.socket_options: [{level: "6", name: "44", int_value: "1500"}]
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster pod_api-0~shop_api.default.dc1.internal.ID.consul:
-  xds: {version: 0fcfa6a333d6, bytes: 698012fa61e8}
+  xds: {version: 81967daea8df, bytes: cc497cf901fb}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -76,13 +77,14 @@ Cluster pod_api-0~shop_api.default.dc1.internal.ID.consul:
           default_validation_context.match_typed_subject_alt_names: [{san_type: URI, matcher.exact: spiffe://ID.consul/ns/default/dc/dc1/svc/shop_api}]
           validation_context_sds_secret_config: {name: roots, sds_config: {ads: {}, resource_api_version: V3}}
       sni: api-0.pod.shop_api.default.dc1.internal.ID.consul
-      max_session_keys: 32
+      max_session_keys: 128
+      auto_host_sni: true
       "@type": UpstreamTlsContext
   common_lb_config: {healthy_panic_threshold.value: 1, update_merge_window: 0s}
   alt_stat_name: pod_api-0~shop_api.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 Cluster pod_db-0~shop_db.default.dc1.internal.ID.consul:
-  xds: {version: 54c85a467c47, bytes: 9717b86d6d4f}
+  xds: {version: bb85a62a00e4, bytes: e438c9d7d63c}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -104,7 +106,8 @@ Cluster pod_db-0~shop_db.default.dc1.internal.ID.consul:
           default_validation_context.match_typed_subject_alt_names: [{san_type: URI, matcher.exact: spiffe://ID.consul/ns/default/dc/dc1/svc/shop_db}]
           validation_context_sds_secret_config: {name: roots, sds_config: {ads: {}, resource_api_version: V3}}
       sni: db-0.pod.shop_db.default.dc1.internal.ID.consul
-      max_session_keys: 32
+      max_session_keys: 128
+      auto_host_sni: true
       "@type": UpstreamTlsContext
   common_lb_config: {healthy_panic_threshold.value: 1, update_merge_window: 0s}
   alt_stat_name: pod_db-0~shop_db.default.dc1.internal.ID.consul
@@ -184,7 +187,7 @@ Cluster restored_addresses:
   upstream_bind_config.socket_options: [{level: "1", name: "12", int_value: "3"}]
   ignore_health_on_host_removal: true
 Cluster shop_db.default.dc1.internal.ID.consul:
-  xds: {version: 15b9a05b4ec8, bytes: 4fcfbe3de838}
+  xds: {version: 3a97cc76c32d, bytes: de55bc599f7a}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -206,7 +209,8 @@ Cluster shop_db.default.dc1.internal.ID.consul:
           default_validation_context.match_typed_subject_alt_names: [{san_type: URI, matcher.exact: spiffe://ID.consul/ns/default/dc/dc1/svc/shop_db}]
           validation_context_sds_secret_config: {name: roots, sds_config: {ads: {}, resource_api_version: V3}}
       sni: shop_db.default.dc1.internal.ID.consul
-      max_session_keys: 32
+      max_session_keys: 128
+      auto_host_sni: true
       "@type": UpstreamTlsContext
   common_lb_config: {healthy_panic_threshold.value: 1, update_merge_window: 0s}
   alt_stat_name: shop_db.default.dc1.internal.ID.consul
@@ -228,10 +232,14 @@ Cluster syn_filter:
     cluster_name: syn_filter
     endpoints: [{lb_endpoints: [{endpoint.address.socket_address: {address: 127.95.78.32, port_value: 20600}}]}]
 ClusterLoadAssignment AnyHTTP~shop_api.default.dc1.internal.ID.consul:
-  xds: {version: 0b985247136f, bytes: 0b985247136f}
+  xds: {version: e3b6bcc8c269, bytes: e3b6bcc8c269}
   endpoints:
   - lb_endpoints:
-    - {endpoint.address.socket_address: {address: 10.1.0.2, port_value: 20000}, health_status: HEALTHY, load_balancing_weight: 1}
+    - endpoint:
+        address.socket_address: {address: 10.1.0.2, port_value: 20000}
+        hostname: i--a8c296ac04fd.shop_api.default.dc1.internal.ID.consul
+      health_status: HEALTHY
+      load_balancing_weight: 1
 ClusterLoadAssignment pod_api-0~shop_api.default.dc1.internal.ID.consul:
   xds: {version: 39bea17c0f8a, bytes: 39bea17c0f8a}
   endpoints:
@@ -245,10 +253,14 @@ ClusterLoadAssignment pod_db-0~shop_db.default.dc1.internal.ID.consul:
 ClusterLoadAssignment refused_addresses: {xds: {version: 01ef2b32345c, bytes: 01ef2b32345c}, endpoints: [{}]}
 ClusterLoadAssignment restored_addresses: {xds: {version: be2cee669f41, bytes: be2cee669f41}, endpoints: [{}]}
 ClusterLoadAssignment shop_db.default.dc1.internal.ID.consul:
-  xds: {version: 8bf435423332, bytes: 8bf435423332}
+  xds: {version: bf214caf16f0, bytes: bf214caf16f0}
   endpoints:
   - lb_endpoints:
-    - {endpoint.address.socket_address: {address: 10.1.0.3, port_value: 20000}, health_status: HEALTHY, load_balancing_weight: 1}
+    - endpoint:
+        address.socket_address: {address: 10.1.0.3, port_value: 20000}
+        hostname: i--a4e32a86986d.shop_db.default.dc1.internal.ID.consul
+      health_status: HEALTHY
+      load_balancing_weight: 1
 Listener caller_ip:
   xds: {version: 17bfa02a4d4c~plain.020eb247374e0c8bb34044d7.fd75476f8214, bytes: dcacc1f5d9ff}
   filter_chains:

@@ -3,10 +3,10 @@
 
 effects: [closes all connections with health check /db, drains chain local_app_db_5432_tcp of Listener public_listener:10.1.0.3:20000]
 Cluster api.default.dc1.internal.ID.consul:
-  xds: {version: 37a47950eab4, bytes: 2b836afa50ac}
+  xds: {version: 96219931bc97, bytes: f8ff340e2063}
   same: type eds_cluster_config connect_timeout circuit_breakers outlier_detection transport_socket common_lb_config alt_stat_name upstream_connection_options typed_extension_protocol_options
 Cluster db.default.dc1.internal.ID.consul:
-  xds: {version: cb6c8b47bd46, bytes: 27c6ed011348}
+  xds: {version: f1bae6792280, bytes: "352895377474"}
   same: type eds_cluster_config connect_timeout circuit_breakers outlier_detection transport_socket common_lb_config alt_stat_name upstream_connection_options
 Cluster held_checks: absent
 Cluster lane:1:dc1/*:db: absent
@@ -55,7 +55,7 @@ Cluster pods_20000~web.default.dc1.internal.ID.consul:
 Cluster refused_addresses: absent
 Cluster restored_addresses: absent
 Cluster web.default.dc1.internal.ID.consul:
-  xds: {version: 36e3aa8a1d47, bytes: 8339b3823849}
+  xds: {version: 4ef2c9a220fa, bytes: b893d6848abb}
   same: type eds_cluster_config connect_timeout circuit_breakers outlier_detection transport_socket common_lb_config alt_stat_name upstream_connection_options
 ClusterLoadAssignment refused_addresses: absent
 ClusterLoadAssignment restored_addresses: absent

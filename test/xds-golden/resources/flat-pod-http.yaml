@@ -9,7 +9,7 @@ effects:
 - removes Cluster lane:2:*/*:api
 - removes Cluster lane:6:dc1/web:api
 Cluster api.default.dc1.internal.ID.consul:
-  xds: {version: df97fb7a5f0b, bytes: 3ed1892f5719}
+  xds: {version: 4dba25b4eb49, bytes: 415e8c90b429}
   same: type eds_cluster_config connect_timeout circuit_breakers outlier_detection upstream_bind_config common_lb_config alt_stat_name upstream_connection_options typed_extension_protocol_options
   transport_socket:
     name: tls
@@ -21,10 +21,11 @@ Cluster api.default.dc1.internal.ID.consul:
           default_validation_context.match_typed_subject_alt_names: [{san_type: URI, matcher.exact: spiffe://ID.consul/ns/default/dc/dc1/svc/api}]
           validation_context_sds_secret_config: {name: roots, sds_config: {ads: {}, resource_api_version: V3}}
       sni: api.default.dc1.internal.ID.consul
-      max_session_keys: 32
+      max_session_keys: 128
+      auto_host_sni: true
       "@type": UpstreamTlsContext
 Cluster db.default.dc1.internal.ID.consul:
-  xds: {version: bd3b25ee2449, bytes: 938e3b0e9a91}
+  xds: {version: 8294e7cf84d9, bytes: 34ccac3ab7d7}
   same: type eds_cluster_config connect_timeout circuit_breakers outlier_detection upstream_bind_config common_lb_config alt_stat_name upstream_connection_options
   transport_socket:
     name: tls
@@ -36,7 +37,8 @@ Cluster db.default.dc1.internal.ID.consul:
           default_validation_context.match_typed_subject_alt_names: [{san_type: URI, matcher.exact: spiffe://ID.consul/ns/default/dc/dc1/svc/db}]
           validation_context_sds_secret_config: {name: roots, sds_config: {ads: {}, resource_api_version: V3}}
       sni: db.default.dc1.internal.ID.consul
-      max_session_keys: 32
+      max_session_keys: 128
+      auto_host_sni: true
       "@type": UpstreamTlsContext
 Cluster held_checks:
   xds: {version: 11d00521043b, bytes: 7c1584850b98}
@@ -322,7 +324,7 @@ Cluster pods_20000~web.default.dc1.internal.ID.consul:
       max_session_keys: 32
       "@type": UpstreamTlsContext
 Cluster web.default.dc1.internal.ID.consul:
-  xds: {version: 68632a224ee3, bytes: edd99faa424a}
+  xds: {version: 2a68833f252f, bytes: 52080ccf5756}
   same: type eds_cluster_config connect_timeout circuit_breakers outlier_detection upstream_bind_config common_lb_config alt_stat_name upstream_connection_options
   transport_socket:
     name: tls
@@ -334,7 +336,8 @@ Cluster web.default.dc1.internal.ID.consul:
           default_validation_context.match_typed_subject_alt_names: [{san_type: URI, matcher.exact: spiffe://ID.consul/ns/default/dc/dc1/svc/web}]
           validation_context_sds_secret_config: {name: roots, sds_config: {ads: {}, resource_api_version: V3}}
       sni: web.default.dc1.internal.ID.consul
-      max_session_keys: 32
+      max_session_keys: 128
+      auto_host_sni: true
       "@type": UpstreamTlsContext
 Listener lanes:http:local_app_api_8080_http:
   xds: {version: 0b1788f95f9f~plain.b7d57f220db1520f7f9a4dbd.3199941d7fdd, bytes: b7d45d8e1678}

@@ -2,7 +2,7 @@
 # "same" refers to the lane above. Written by `npm run xds:golden`.
 
 Cluster api.default.dc1.internal.ID.consul:
-  xds: {version: f0ff52ab4a45, bytes: 8017d3edf7ce}
+  xds: {version: 27f77afa3a6c, bytes: 4d706b889db3}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -24,7 +24,8 @@ Cluster api.default.dc1.internal.ID.consul:
           default_validation_context.match_typed_subject_alt_names: [{san_type: URI, matcher.exact: spiffe://ID.consul/ns/default/dc/dc1/svc/api}]
           validation_context_sds_secret_config: {name: roots, sds_config: {ads: {}, resource_api_version: V3}}
       sni: api.default.dc1.internal.ID.consul
-      max_session_keys: 32
+      max_session_keys: 128
+      auto_host_sni: true
       "@type": UpstreamTlsContext
   common_lb_config: {healthy_panic_threshold.value: 33, update_merge_window: 0s}
   alt_stat_name: api.default.dc1.internal.ID.consul
@@ -36,7 +37,7 @@ Cluster api.default.dc1.internal.ID.consul:
       enable_trailers: true
     "@type": HttpProtocolOptions
 Cluster db.default.dc1.internal.ID.consul:
-  xds: {version: fbfdbd831f06, bytes: 48f2593e0dfe}
+  xds: {version: f12f37c7628d, bytes: 2fb3d92acd7e}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -58,7 +59,8 @@ Cluster db.default.dc1.internal.ID.consul:
           default_validation_context.match_typed_subject_alt_names: [{san_type: URI, matcher.exact: spiffe://ID.consul/ns/default/dc/dc1/svc/db}]
           validation_context_sds_secret_config: {name: roots, sds_config: {ads: {}, resource_api_version: V3}}
       sni: db.default.dc1.internal.ID.consul
-      max_session_keys: 32
+      max_session_keys: 128
+      auto_host_sni: true
       "@type": UpstreamTlsContext
   common_lb_config: {healthy_panic_threshold.value: 1, update_merge_window: 0s}
   alt_stat_name: db.default.dc1.internal.ID.consul
@@ -298,7 +300,7 @@ Cluster restored_addresses:
   upstream_bind_config.socket_options: [{level: "1", name: "12", int_value: "3"}]
   ignore_health_on_host_removal: true
 Cluster web.default.dc1.internal.ID.consul:
-  xds: {version: 676a8e02e7ab, bytes: 69416828c284}
+  xds: {version: 095c8c78e57d, bytes: bf2324587b10}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -320,28 +322,41 @@ Cluster web.default.dc1.internal.ID.consul:
           default_validation_context.match_typed_subject_alt_names: [{san_type: URI, matcher.exact: spiffe://ID.consul/ns/default/dc/dc1/svc/web}]
           validation_context_sds_secret_config: {name: roots, sds_config: {ads: {}, resource_api_version: V3}}
       sni: web.default.dc1.internal.ID.consul
-      max_session_keys: 32
+      max_session_keys: 128
+      auto_host_sni: true
       "@type": UpstreamTlsContext
   common_lb_config: {healthy_panic_threshold.value: 1, update_merge_window: 0s}
   alt_stat_name: web.default.dc1.internal.ID.consul
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
 ClusterLoadAssignment api.default.dc1.internal.ID.consul:
-  xds: {version: 7cadd1f4b7c4, bytes: 7cadd1f4b7c4}
+  xds: {version: 5593f42e9b35, bytes: 5593f42e9b35}
   endpoints:
   - lb_endpoints:
-    - {endpoint.address.socket_address: {address: 10.1.0.2, port_value: 20000}, health_status: HEALTHY, load_balancing_weight: 1}
+    - endpoint:
+        address.socket_address: {address: 10.1.0.2, port_value: 20000}
+        hostname: i--a8c296ac04fd.api.default.dc1.internal.ID.consul
+      health_status: HEALTHY
+      load_balancing_weight: 1
 ClusterLoadAssignment db.default.dc1.internal.ID.consul:
-  xds: {version: 5a52bbd6633a, bytes: 5a52bbd6633a}
+  xds: {version: d7a084b61e9a, bytes: d7a084b61e9a}
   endpoints:
   - lb_endpoints:
-    - {endpoint.address.socket_address: {address: 10.1.0.3, port_value: 20000}, health_status: HEALTHY, load_balancing_weight: 1}
+    - endpoint:
+        address.socket_address: {address: 10.1.0.3, port_value: 20000}
+        hostname: i--a4e32a86986d.db.default.dc1.internal.ID.consul
+      health_status: HEALTHY
+      load_balancing_weight: 1
 ClusterLoadAssignment refused_addresses: {xds: {version: 01ef2b32345c, bytes: 01ef2b32345c}, endpoints: [{}]}
 ClusterLoadAssignment restored_addresses: {xds: {version: be2cee669f41, bytes: be2cee669f41}, endpoints: [{}]}
 ClusterLoadAssignment web.default.dc1.internal.ID.consul:
-  xds: {version: ebe92da16065, bytes: ebe92da16065}
+  xds: {version: 6b200845242b, bytes: 6b200845242b}
   endpoints:
   - lb_endpoints:
-    - {endpoint.address.socket_address: {address: 10.1.0.1, port_value: 20000}, health_status: HEALTHY, load_balancing_weight: 1}
+    - endpoint:
+        address.socket_address: {address: 10.1.0.1, port_value: 20000}
+        hostname: i--46aa6c663381.web.default.dc1.internal.ID.consul
+      health_status: HEALTHY
+      load_balancing_weight: 1
 Listener caller_ip:
   xds: {version: e004f5482a49~plain.96519cd96c5a347606690ebc.58c5471a967b, bytes: 4774b1c3d52a}
   filter_chains:

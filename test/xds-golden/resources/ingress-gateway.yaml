@@ -2,7 +2,7 @@
 # "same" refers to the lane above. Written by `npm run xds:golden`.
 
 Cluster shop_api.default.dc1.internal.ID.consul:
-  xds: {version: 7ae87d782a2c, bytes: 93817c9bd728}
+  xds: {version: 4da2af478e54, bytes: 4ad9a1f700e3}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -24,7 +24,8 @@ Cluster shop_api.default.dc1.internal.ID.consul:
           default_validation_context.match_typed_subject_alt_names: [{san_type: URI, matcher.exact: spiffe://ID.consul/ns/default/dc/dc1/svc/shop_api}]
           validation_context_sds_secret_config: {name: roots, sds_config: {ads: {}, resource_api_version: V3}}
       sni: shop_api.default.dc1.internal.ID.consul
-      max_session_keys: 32
+      max_session_keys: 128
+      auto_host_sni: true
       "@type": UpstreamTlsContext
   common_lb_config: {healthy_panic_threshold.value: 33, update_merge_window: 0s}
   alt_stat_name: shop_api.default.dc1.internal.ID.consul
@@ -36,10 +37,14 @@ Cluster shop_api.default.dc1.internal.ID.consul:
       enable_trailers: true
     "@type": HttpProtocolOptions
 ClusterLoadAssignment shop_api.default.dc1.internal.ID.consul:
-  xds: {version: bdd199c23a10, bytes: bdd199c23a10}
+  xds: {version: c884e03a31b1, bytes: c884e03a31b1}
   endpoints:
   - lb_endpoints:
-    - {endpoint.address.socket_address: {address: 10.1.0.2, port_value: 20000}, health_status: HEALTHY, load_balancing_weight: 1}
+    - endpoint:
+        address.socket_address: {address: 10.1.0.2, port_value: 20000}
+        hostname: i--a8c296ac04fd.shop_api.default.dc1.internal.ID.consul
+      health_status: HEALTHY
+      load_balancing_weight: 1
 Listener http:10.1.9.1:8080:
   xds: {version: 2740181b6569~plain.298910487ccb3a75e2db46f9.f50c4a8f9709, bytes: b589aecd6407}
   address.socket_address: {address: 10.1.9.1, port_value: 8080}

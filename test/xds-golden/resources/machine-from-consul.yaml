@@ -26,7 +26,7 @@ Cluster local_app:
           address.socket_address: {address: 127.0.0.1, port_value: 8080}
           health_check_config.address.socket_address: {address: 127.120.139.50, port_value: 20700}
 Cluster rates.default.dc1.internal.ID.consul:
-  xds: {version: 0f933457b56e, bytes: 7cbb5dcc9a4b}
+  xds: {version: 3ca6d300d5cb, bytes: 2ca72992a305}
   same: type eds_cluster_config connect_timeout circuit_breakers outlier_detection transport_socket common_lb_config alt_stat_name upstream_connection_options typed_extension_protocol_options
 Listener lanes:tcp:local_app: absent
 Listener mesh_gateways: absent

@@ -91,7 +91,7 @@ Cluster local_app:
     cluster_name: local_app
     endpoints: [{lb_endpoints: [{endpoint.address.socket_address: {address: 127.0.0.1, port_value: 8080}}]}]
 Cluster rates.default.dc1.internal.ID.consul:
-  xds: {version: 0ef3656ca381, bytes: de3137426b0b}
+  xds: {version: cdbbc399e734, bytes: 351149c753d0}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -113,7 +113,8 @@ Cluster rates.default.dc1.internal.ID.consul:
           default_validation_context.match_typed_subject_alt_names: [{san_type: URI, matcher.exact: spiffe://ID.consul/ns/default/dc/dc1/svc/rates}]
           validation_context_sds_secret_config: {name: roots, sds_config: {ads: {}, resource_api_version: V3}}
       sni: rates.default.dc1.internal.ID.consul
-      max_session_keys: 32
+      max_session_keys: 128
+      auto_host_sni: true
       "@type": UpstreamTlsContext
   common_lb_config: {healthy_panic_threshold.value: 33, update_merge_window: 0s}
   alt_stat_name: rates.default.dc1.internal.ID.consul
@@ -125,10 +126,14 @@ Cluster rates.default.dc1.internal.ID.consul:
       enable_trailers: true
     "@type": HttpProtocolOptions
 ClusterLoadAssignment rates.default.dc1.internal.ID.consul:
-  xds: {version: 03369318721d, bytes: 03369318721d}
+  xds: {version: f32be9e6d7b3, bytes: f32be9e6d7b3}
   endpoints:
   - lb_endpoints:
-    - {endpoint.address.socket_address: {address: 10.0.0.2, port_value: 21000}, health_status: HEALTHY, load_balancing_weight: 1}
+    - endpoint:
+        address.socket_address: {address: 10.0.0.2, port_value: 21000}
+        hostname: i--7ebae9f0ece4.rates.default.dc1.internal.ID.consul
+      health_status: HEALTHY
+      load_balancing_weight: 1
 Listener lanes:tcp:local_app:
   xds: {version: 2229fc46703d~plain.ed276447664c19a7554c8957.004c172ba0d1, bytes: b5a107b87208}
   filter_chains:

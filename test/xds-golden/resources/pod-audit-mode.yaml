@@ -65,7 +65,7 @@ Cluster plaintext:
         max_header_field_size_kb: 256
     "@type": HttpProtocolOptions
 Cluster pod_db-0~shop_db.default.dc1.internal.ID.consul:
-  xds: {version: 54c85a467c47, bytes: 9717b86d6d4f}
+  xds: {version: bb85a62a00e4, bytes: e438c9d7d63c}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -87,7 +87,8 @@ Cluster pod_db-0~shop_db.default.dc1.internal.ID.consul:
           default_validation_context.match_typed_subject_alt_names: [{san_type: URI, matcher.exact: spiffe://ID.consul/ns/default/dc/dc1/svc/shop_db}]
           validation_context_sds_secret_config: {name: roots, sds_config: {ads: {}, resource_api_version: V3}}
       sni: db-0.pod.shop_db.default.dc1.internal.ID.consul
-      max_session_keys: 32
+      max_session_keys: 128
+      auto_host_sni: true
       "@type": UpstreamTlsContext
   common_lb_config: {healthy_panic_threshold.value: 1, update_merge_window: 0s}
   alt_stat_name: pod_db-0~shop_db.default.dc1.internal.ID.consul
@@ -114,7 +115,7 @@ Cluster pods_20000~shop_db.default.dc1.internal.ID.consul:
   upstream_connection_options.tcp_keepalive: {keepalive_probes: 4, keepalive_time: 10, keepalive_interval: 3}
   original_dst_lb_config.upstream_port_override: 20000
 Cluster shop_db.default.dc1.internal.ID.consul:
-  xds: {version: 15b9a05b4ec8, bytes: 4fcfbe3de838}
+  xds: {version: 3a97cc76c32d, bytes: de55bc599f7a}
   type: EDS
   eds_cluster_config.eds_config: {ads: {}, resource_api_version: V3}
   connect_timeout: 5s
@@ -136,7 +137,8 @@ Cluster shop_db.default.dc1.internal.ID.consul:
           default_validation_context.match_typed_subject_alt_names: [{san_type: URI, matcher.exact: spiffe://ID.consul/ns/default/dc/dc1/svc/shop_db}]
           validation_context_sds_secret_config: {name: roots, sds_config: {ads: {}, resource_api_version: V3}}
       sni: shop_db.default.dc1.internal.ID.consul
-      max_session_keys: 32
+      max_session_keys: 128
+      auto_host_sni: true
       "@type": UpstreamTlsContext
   common_lb_config: {healthy_panic_threshold.value: 1, update_merge_window: 0s}
   alt_stat_name: shop_db.default.dc1.internal.ID.consul
@@ -153,10 +155,14 @@ ClusterLoadAssignment pod_db-0~shop_db.default.dc1.internal.ID.consul:
   - lb_endpoints:
     - {endpoint.address.socket_address: {address: 10.1.0.3, port_value: 20000}, health_status: HEALTHY, load_balancing_weight: 1}
 ClusterLoadAssignment shop_db.default.dc1.internal.ID.consul:
-  xds: {version: 8bf435423332, bytes: 8bf435423332}
+  xds: {version: bf214caf16f0, bytes: bf214caf16f0}
   endpoints:
   - lb_endpoints:
-    - {endpoint.address.socket_address: {address: 10.1.0.3, port_value: 20000}, health_status: HEALTHY, load_balancing_weight: 1}
+    - endpoint:
+        address.socket_address: {address: 10.1.0.3, port_value: 20000}
+        hostname: i--a4e32a86986d.shop_db.default.dc1.internal.ID.consul
+      health_status: HEALTHY
+      load_balancing_weight: 1
 Listener lanes:tcp:local_app_shop_db_5432_tcp:
   xds: {version: 9b3b505f1d11~plain.50a292f983f420347786149a.4d7aaa8882f9, bytes: 3751476bad35}
   same: per_connection_buffer_limit_bytes internal_listener stat_prefix

@@ -5,6 +5,7 @@ import { NS_PER_MS, ObjectIdentityMemo } from '#base'
 import type { LoadBalancer } from '#codec'
 import {
   DEFAULT_CONNECT_TIMEOUT_NS,
+  type EnvoyFeatures,
   isL7Protocol,
   type ProxyConfig,
   type ResolvedCluster,
@@ -19,7 +20,7 @@ import { buildCluster, withClientHttpVersion } from '../cluster.ts'
 import type { Cluster, LoadAssignment, Secret } from '../kinds.ts'
 import type { RenderContext } from '../render-context.ts'
 import type { ClusterUse } from '../sidecar-parts.ts'
-import { upstreamMtlsSocket } from '../tls/tls.ts'
+import { sendingHostSni, upstreamMtlsSocket } from '../tls/tls.ts'
 import { msToProtoDuration, speaksHttp2 } from '../values.ts'
 import { aggregateOf, exportOverprovisioningFactor, PANIC_IF_ALL_EJECTED } from './cluster-set.ts'
 import { clusterDiscoverySettings, edsResourcesOf, withLocalityPriorities } from './discovery.ts'
@@ -144,6 +145,9 @@ function clustersOf(
   const built = all.map((target, index) => {
     const { Name, SNI, SpiffeIDs, ConnectTimeoutMs, Endpoints } = target
     const discovery = clusterDiscoverySettings(Name, Endpoints)
+    const tls = upstreamMtlsSocket(Service, SNI, SpiffeIDs, TLS.Outgoing, peerRootsName(target))
+    // It does not depend on the instances: an endpoint without a host name gets the cluster's SNI.
+    const namesInstances = envoy.cachesSessionsBySni && target.Gateway === 'none' && discovery.type === 'EDS'
     const options = {
       name: Name,
       discovery,
@@ -156,9 +160,7 @@ function clustersOf(
         (mayHaveSeveral(Endpoints, hasSlowStart) || index < cluster.Targets.length - 1),
       ...loadBalancingConfig(balancer, avoidsStuck ? 'least_request' : ''),
       circuit_breakers: Object.keys(thresholds).length === 0 ? {} : { thresholds: [thresholds] },
-      ...(!target.IsPlaintext && {
-        transport_socket: upstreamMtlsSocket(Service, SNI, SpiffeIDs, TLS.Outgoing, peerRootsName(target)),
-      }),
+      ...(!target.IsPlaintext && { transport_socket: namesInstances ? sendingHostSni(tls) : tls }),
       ...(cluster.ClusterSet || isTcp ? PANIC_IF_ALL_EJECTED : PANIC_IF_FEW_LEFT),
       alt_stat_name: Name,
       protocol: upstream.Protocol,
@@ -208,20 +210,24 @@ const asMember = (assignment: LoadAssignment, cluster: ResolvedCluster, target: 
  */
 const NO_SPILLOVER: Pick<LoadAssignment, 'policy'> = { policy: { overprovisioning_factor: 100_000 } }
 
-const ranked = (assignment: LoadAssignment, { Tiers }: ResolvedTarget): LoadAssignment =>
-  Tiers ? { ...withLocalityPriorities(assignment, Tiers), ...NO_SPILLOVER } : assignment
+const ranked = (assignment: LoadAssignment, { Tiers }: ResolvedTarget, instanceSni?: string): LoadAssignment =>
+  Tiers ? { ...withLocalityPriorities(assignment, Tiers, instanceSni), ...NO_SPILLOVER } : assignment
 
-const endpointsCache = new ObjectIdentityMemo<readonly LoadAssignment[]>()
+const endpointsCaches = {
+  named: new ObjectIdentityMemo<readonly LoadAssignment[]>(),
+  plain: new ObjectIdentityMemo<readonly LoadAssignment[]>(),
+}
 
 /** Returns the endpoints of one cluster. Memoized, so that all proxies with the cluster share the same objects. */
-export const clusterEndpoints = (cluster: ResolvedCluster): readonly LoadAssignment[] =>
-  assignmentsOf(asListed(cluster))
+export const clusterEndpoints = (cluster: ResolvedCluster, envoy: EnvoyFeatures): readonly LoadAssignment[] =>
+  assignmentsOf(asListed(cluster), envoy.cachesSessionsBySni)
 
-const assignmentsOf = (cluster: ResolvedCluster): readonly LoadAssignment[] =>
-  endpointsCache.get([cluster], () =>
+const assignmentsOf = (cluster: ResolvedCluster, isNamed: boolean): readonly LoadAssignment[] =>
+  endpointsCaches[isNamed ? 'named' : 'plain'].get([cluster], () =>
     renderedTargets(cluster).flatMap((target) => {
+      const sni = isNamed ? target.InstanceSNI : undefined
       const own = [
-        ...edsResourcesOf(target.Name, target.Endpoints).map((assignment) => ranked(assignment, target)),
+        ...edsResourcesOf(target.Name, target.Endpoints, sni).map((assignment) => ranked(assignment, target, sni)),
         ...remoteInstanceEndpoints(target),
       ]
       return isAggregate(cluster) ? own.map((assignment) => asMember(assignment, cluster, target)) : own

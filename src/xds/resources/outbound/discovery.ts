@@ -3,7 +3,7 @@
  */
 import { isIP } from 'node:net'
 import { ChunkedListMemo } from '#base'
-import type { ResolvedEndpoint } from '#mesh'
+import { ANY_INSTANCE, instanceKey, type ResolvedEndpoint } from '#mesh'
 import { type Message, packAny } from '../../messages.ts'
 import type { Cluster, LoadAssignment } from '../kinds.ts'
 import { ADS_CONFIG_SOURCE, buildEnvoyAddress } from '../values.ts'
@@ -82,28 +82,47 @@ export function withIpv6Lookups(cluster: Cluster): Cluster {
 }
 
 /** Returns a cluster's EDS resource; none for a DNS cluster, whose endpoints are inline. */
-export const edsResourcesOf = (name: string, endpoints: readonly ResolvedEndpoint[]): LoadAssignment[] =>
-  hasHostNames(endpoints) ? [] : [loadAssignment(name, endpoints)]
+export const edsResourcesOf = (
+  name: string,
+  endpoints: readonly ResolvedEndpoint[],
+  instanceSni?: string,
+): LoadAssignment[] => (hasHostNames(endpoints) ? [] : [loadAssignment(name, endpoints, instanceSni)])
 
-const lbEndpointCache = new WeakMap<ResolvedEndpoint, Message<'envoy.config.endpoint.v3.LbEndpoint'>>()
+type LbEndpoint = Message<'envoy.config.endpoint.v3.LbEndpoint'>
+
+const lbEndpointCache = new WeakMap<ResolvedEndpoint, LbEndpoint>()
 
 /**
  * Builds Envoy's LbEndpoint message. Memoized per endpoint, because typically only one of a cluster's thousands of
  * endpoints changes.
  */
-function lbEndpoint(endpoint: ResolvedEndpoint): Message<'envoy.config.endpoint.v3.LbEndpoint'> {
-  const known = lbEndpointCache.get(endpoint)
+const lbEndpoint = (endpoint: ResolvedEndpoint): LbEndpoint =>
+  lbEndpointCache.getOrInsertComputed(endpoint, buildLbEndpoint)
+
+const buildLbEndpoint = (endpoint: ResolvedEndpoint, hostname?: string): LbEndpoint => ({
+  endpoint: { address: buildEnvoyAddress(endpoint), ...(hostname && { hostname }) },
+  health_status: endpoint.Healthy ? 'HEALTHY' : 'UNHEALTHY',
+  load_balancing_weight: endpoint.Weight,
+})
+
+const lbEndpoints = new ChunkedListMemo((endpoints: readonly ResolvedEndpoint[]) => endpoints.map(lbEndpoint))
+
+/** An endpoint has one SNI for each of its ports and subsets that is called. */
+const namedCache = new WeakMap<ResolvedEndpoint, readonly LbEndpoint[]>()
+
+function namedLbEndpoint(endpoint: ResolvedEndpoint, instanceSni: string): LbEndpoint {
+  const hostname = instanceSni.replace(ANY_INSTANCE, instanceKey(endpoint))
+  const all = namedCache.get(endpoint) ?? []
+  const known = all.find((named) => named.endpoint?.hostname === hostname)
   if (known) return known
-  const lb = {
-    endpoint: { address: buildEnvoyAddress(endpoint) },
-    health_status: endpoint.Healthy ? ('HEALTHY' as const) : ('UNHEALTHY' as const),
-    load_balancing_weight: endpoint.Weight,
-  }
-  lbEndpointCache.set(endpoint, lb)
+  const lb = buildLbEndpoint(endpoint, hostname)
+  namedCache.set(endpoint, all.concat(lb))
   return lb
 }
 
-const lbEndpoints = new ChunkedListMemo((endpoints: readonly ResolvedEndpoint[]) => endpoints.map(lbEndpoint))
+/** @param instanceSni - gives each endpoint its instance SNI as the host name */
+const lbEndpointsOf = (endpoints: readonly ResolvedEndpoint[], instanceSni: string | undefined) =>
+  instanceSni ? endpoints.map((endpoint) => namedLbEndpoint(endpoint, instanceSni)) : lbEndpoints.get(endpoints)
 
 /**
  * Converts a target's locality tiers (endpoints grouped by distance) to Envoy priority levels. Envoy uses a level when
@@ -112,13 +131,18 @@ const lbEndpoints = new ChunkedListMemo((endpoints: readonly ResolvedEndpoint[])
 export const withLocalityPriorities = (
   assignment: LoadAssignment,
   tiers: readonly (readonly ResolvedEndpoint[])[],
+  instanceSni?: string,
 ): LoadAssignment => ({
   ...assignment,
-  endpoints: tiers.map((tier, priority) => ({ priority, lb_endpoints: lbEndpoints.get(tier) })),
+  endpoints: tiers.map((tier, priority) => ({ priority, lb_endpoints: lbEndpointsOf(tier, instanceSni) })),
 })
 
 /** Builds the load assignment of a cluster. */
-export function loadAssignment(name: string, endpoints: readonly ResolvedEndpoint[]): LoadAssignment {
-  const lb_endpoints = lbEndpoints.get(endpoints)
+export function loadAssignment(
+  name: string,
+  endpoints: readonly ResolvedEndpoint[],
+  instanceSni?: string,
+): LoadAssignment {
+  const lb_endpoints = lbEndpointsOf(endpoints, instanceSni)
   return { cluster_name: name, ...(lb_endpoints.length === 0 ? {} : { endpoints: [{ lb_endpoints }] }) }
 }

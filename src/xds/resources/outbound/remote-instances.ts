@@ -22,6 +22,7 @@ import { FAR_HTTP2_AGE_MS, ONLY_GATEWAY_CONNECT_TIMEOUT_MS } from '../hops.ts'
 import { tcpProxyFilter } from '../http-manager.ts'
 import type { Cluster, Listener, LoadAssignment, ProxyResources } from '../kinds.ts'
 import type { RenderContext } from '../render-context.ts'
+import { sendingHostSni } from '../tls/tls.ts'
 import { ADS_CONFIG_SOURCE, msToProtoDuration, speaksHttp2 } from '../values.ts'
 import { PANIC_IF_ALL_EJECTED } from './cluster-set.ts'
 import { dnsClusterSettings, loadAssignment } from './discovery.ts'
@@ -93,7 +94,7 @@ export function choosingInstances(
       type: 'EDS',
       eds_cluster_config: { eds_config: ADS_CONFIG_SOURCE, service_name: instancesEdsName(target) },
     },
-    transport_socket: { ...tls, typed_config: { ...tls!.typed_config!, auto_host_sni: true } },
+    transport_socket: sendingHostSni(tls!),
     metadata: { filter_metadata: { [METADATA]: { cluster: gatewayClusterName(target) } } },
     ...connectionAge(INSTANCE_CONNECTION_AGE, upstream),
   }

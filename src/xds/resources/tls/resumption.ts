@@ -5,32 +5,38 @@
  * lives in its TLS context, and builds a new context whenever its CAs or allowed SANs change. A key that all instances
  * of a service shared would resume more sessions, but outlive those changes. Only a certificate's expiry changes no
  * context, and so needs a check of its own.
+ *
+ * A ticket is thus good for one instance. A caller finds it again by that instance's SNI (mesh/instance-routing.ts).
  */
-import type { ProxyConfig } from '#mesh'
+import type { EnvoyFeatures, ProxyConfig } from '#mesh'
 import { checksCertificatePerConnection, typedStruct } from '../authorization/issuer-rbac.ts'
 import { isPeerTls } from '../inbound/peer-chains.ts'
 import type { Cluster, Filter, FilterChain, ProxyResources } from '../kinds.ts'
 import { mapFilterChains } from '../listener-settings.ts'
 import type { RenderContext } from '../render-context.ts'
 import { isMeshTls } from './issuer-secrets.ts'
+import { sendsHostSni } from './tls.ts'
 
 /** Envoy uses a TLS 1.3 ticket once, so with its default of one ticket, only the first connection of a burst resumes. */
 const MAX_SESSION_KEYS = 32
+/**
+ * All SNIs of a cluster share one LRU cache, to which each handshake adds two tickets, so this suffices for 64 instances.
+ * It does not follow their number, because a changed cluster loses its connection pools, its ejections and this cache.
+ */
+const MAX_SESSION_KEYS_BY_SNI = 128
 
-function caching(cluster: Cluster): Cluster {
+function caching(cluster: Cluster, envoy: EnvoyFeatures): Cluster {
   const socket = cluster.transport_socket
   if (!isMeshTls(socket)) return cluster
-  const typed_config = {
-    ...socket.typed_config!,
-    max_session_keys: socket.typed_config?.['max_session_keys'] ?? MAX_SESSION_KEYS,
-  }
+  const size = envoy.cachesSessionsBySni && sendsHostSni(socket) ? MAX_SESSION_KEYS_BY_SNI : MAX_SESSION_KEYS
+  const typed_config = { ...socket.typed_config!, max_session_keys: socket.typed_config?.['max_session_keys'] ?? size }
   return { ...cluster, transport_socket: { ...socket, typed_config } }
 }
 
 /** The pipeline stage that enlarges the session caches. It must precede the issuer checks, which rename the roots. */
-export const withSessionCaches = (_: unknown, resources: ProxyResources): ProxyResources => ({
+export const withSessionCaches = (_: unknown, resources: ProxyResources, { envoy }: RenderContext): ProxyResources => ({
   ...resources,
-  clusters: resources.clusters.map(caching),
+  clusters: resources.clusters.map((cluster) => caching(cluster, envoy)),
 })
 
 /** The name of the RBAC policy that closes a connection whose session has outlived its certificate. */

@@ -147,6 +147,14 @@ export function upstreamMtlsSocket(
   })
 }
 
+/** Makes a cluster send an endpoint's host name as the SNI. In a DNS cluster, that would be the name that it resolves. */
+export const sendingHostSni = (socket: TransportSocket, auto_host_sni = true): TransportSocket => ({
+  ...socket,
+  typed_config: { ...socket.typed_config!, auto_host_sni },
+})
+
+export const sendsHostSni = (socket: TransportSocket): boolean => socket.typed_config?.['auto_host_sni'] === true
+
 /** The CAs that verify a server outside the mesh. */
 export type TrustedRoots = Pick<
   Message<'envoy.extensions.transport_sockets.tls.v3.CertificateValidationContext'>,
