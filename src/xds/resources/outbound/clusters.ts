@@ -63,22 +63,25 @@ export function clusterUses(
   routes = upstreams.flatMap(({ Routing }) => Routing?.Table.Routes ?? []),
 ): ReadonlyMap<string, ClusterUse> {
   const routed = new Set(routes.flatMap(({ Backends }) => Backends.map((each) => each.Upstream)))
-  const uses = new Map<string, ClusterUse>()
+  const uses = new Map<string, { owner: ResolvedUpstream; isRouted: boolean; upstreams: ResolvedUpstream[] }>()
   for (const [index, upstream] of withRouteBackends(upstreams).entries()) {
     for (const name of Object.values(upstream.ClusterOfNode)) {
-      const known = uses.get(name)
-      uses.set(name, {
-        owner: known?.owner ?? upstream,
-        isRouted: known?.isRouted || routed.has(upstream.ID),
-        upstreams: [...(known?.upstreams ?? []), ...(index < upstreams.length ? [upstream] : [])],
-      })
+      const use = uses.getOrInsert(name, { owner: upstream, isRouted: false, upstreams: [] })
+      use.isRouted ||= routed.has(upstream.ID)
+      if (index < upstreams.length) use.upstreams.push(upstream)
     }
   }
   return uses
 }
 
+const nodesByCluster = new ObjectIdentityMemo<ReadonlyMap<string, readonly string[]>>()
+
 function balancerOf({ Name }: ResolvedCluster, { owner }: ClusterUse): LoadBalancer | null {
-  const [node = ''] = Object.entries(owner.ClusterOfNode).find(([, name]) => name === Name) ?? []
+  const { ClusterOfNode } = owner
+  const nodes = nodesByCluster.get([ClusterOfNode], () =>
+    Map.groupBy(Object.keys(ClusterOfNode), (node) => ClusterOfNode[node] ?? ''),
+  )
+  const [node = ''] = nodes.get(Name) ?? []
   return owner.Chain.Nodes?.[node]?.LoadBalancer ?? null
 }
 
