@@ -1,3 +1,6 @@
+/**
+ * What config entries cost as they grow, for inputs that are derived from their schemas. HANSE_SEED selects the samples.
+ */
 import assert from 'node:assert/strict'
 import { env } from 'node:process'
 import { test } from 'node:test'

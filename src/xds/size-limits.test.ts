@@ -1,3 +1,6 @@
+/**
+ * The size limits of config entries: what a write may not exceed, and what proxies get of larger stored entries.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { decodeEntryValue } from '#mesh'

@@ -1,3 +1,6 @@
+/**
+ * The inputs that are derived from a schema, and the search for their limits.
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { any, int, list, map, pointer, string, struct } from '../schema/schema.ts'
