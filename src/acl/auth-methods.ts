@@ -4,7 +4,7 @@
  * Source: docs/protocol/rpc.md §10 "ACL"; test/vectors/http-acl.json "acl auth methods and login (errors)".
  */
 import { environment, formatDuration } from '#base'
-import { type ACLAuthMethod, findConflictingSpellings } from '#codec'
+import { type ACLAuthMethod, findConflictingSpellings, MAX_WRITTEN_DEPTH, nestingDepth } from '#codec'
 import { proxyFor, urlAddress } from '#net'
 import type { IdentitySchema, LoginIdentity } from './bindings.ts'
 import { aclError } from './errors.ts'
@@ -138,6 +138,9 @@ export function prepareAuthMethod(given: ACLAuthMethod, rules: AuthMethodValidat
   typeOf(method)
   const locality = localityProblem(method.TokenLocality, rules.primary) ?? ttlProblem(method.MaxTokenTTL, rules.bounds)
   if (locality !== undefined) throw invalid(locality)
+  const depth = nestingDepth(method.Config)
+  if (depth > Math.max(MAX_WRITTEN_DEPTH, nestingDepth(rules.before?.Config)))
+    throw invalid(`Config is nested ${depth} levels deep; the limit is ${MAX_WRITTEN_DEPTH}`)
   const [conflict] = findConflictingSpellings(method.Config, 'Config')
   if (conflict !== undefined) throw invalid(conflict)
   authMethodIdentitySchema(method)

@@ -32,6 +32,7 @@ export { findConflictingSpellings, normalizeKey } from './schema/key-spellings.t
 export { settingsMap } from './schema/kind-any.ts'
 export { downgradeDatacenterIntentions, withFieldDowngrades } from './schema/legacy-form.ts'
 export { downgradeNamespaceIntentions } from './schema/namespace-downgrade.ts'
+export { MAX_WRITTEN_DEPTH, nestingDepth } from './schema/nesting.ts'
 export { findRepeatedKeys } from './schema/repeated-keys.ts'
 export {
   any,

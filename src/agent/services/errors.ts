@@ -53,6 +53,10 @@ export const localServiceError = errorTable({
       `Cannot register ${kind} "${id}": this ID is reserved for the server's own node`,
     hint: () => 'choose another ID',
   },
+  NOT_STORABLE: {
+    status: 400,
+    message: (facts: { id: string; reason: string }) => `Cannot register "${facts.id}" in the catalog: ${facts.reason}`,
+  },
   TOO_MANY_CHECKS: {
     status: 400,
     message: ({ service, checks, limit }: { service: string; checks: number; limit: number }) =>

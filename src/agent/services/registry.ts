@@ -11,6 +11,7 @@ import { type AgentCheckDefinition, type AgentServiceDefinition, HealthCheck, ty
 import type { AliasCheckTarget, ExistingNodeRecords, RegistrationToAuthorize } from '#endpoints'
 import type { AgentTokens } from '../agent-tokens.ts'
 import type { ScriptCheckPolicy } from '../config/runtime.ts'
+import { enforceCatalogLimits } from './catalog-limits.ts'
 import { type LocalCheckEntry, LocalChecks, type LocalChecksOptions, type RegistrationOrigin } from './checks.ts'
 import type { DatacenterView } from './datacenter-view.ts'
 import { type CheckSpec, enforceMaxChecks, withoutSidecar, withSidecarMarker } from './definitions.ts'
@@ -240,6 +241,7 @@ export class LocalRegistry {
     const left = this.#checksLeft(plans)
     const staying = options.replaceExistingChecks ? [] : left.filter(({ record }) => record.ServiceID === id)
     enforceMaxChecks(id, plan.checks.length + staying.length)
+    for (const { entry, checks } of plans) enforceCatalogLimits(entry.service, checks)
     const before = this.services.get(id)
     this.#store.saveRegistration(plans)
     this.#detach(before)
@@ -266,7 +268,7 @@ export class LocalRegistry {
 
   /**
    * Registers and persists a check, and returns its service's ID.
-   * @throws SERVICE_OF_CHECK, TOO_MANY_CHECKS, LOCAL_FILE_UNWRITABLE; the errors of `validateCheckDefinition()`
+   * @throws SERVICE_OF_CHECK, TOO_MANY_CHECKS, NOT_STORABLE, LOCAL_FILE_UNWRITABLE; the errors of `validateCheckDefinition()`
    */
   registerCheck(definition: AgentCheckDefinition, authorize: AuthorizeRegistration, token: string): string {
     const spec = { ...planCheckRegistration(definition, this.#rules('http')), token }
@@ -274,6 +276,8 @@ export class LocalRegistry {
     authorize({ services: [], checks: [this.#registered(spec, [])], held: this.#existingRecords() })
     const siblings = this.checks.ofService(spec.serviceId).filter(({ record }) => record.CheckID !== spec.id)
     enforceMaxChecks(spec.serviceId, siblings.length + 1)
+    const ofService = spec.serviceId === '' ? [] : siblings.flatMap((sibling) => sibling.spec ?? [])
+    enforceCatalogLimits(this.services.get(spec.serviceId)?.service, [spec, ...ofService])
     this.#store.saveCheck(spec.id, { kind: 'check', spec })
     this.checks.put(spec, 'http')
     return spec.serviceId

@@ -2,7 +2,15 @@
  * The size limits of one config entry. Within them, every reader can decode it: a server that gets it from a client agent or a
  * secondary datacenter, and anything that finds it nested in a response.
  */
-import { CONFIG_ENTRY_SCHEMAS, type ConfigEntry, codecError, decode, encodeConfigEntry, type Kind } from '#codec'
+import {
+  CONFIG_ENTRY_SCHEMAS,
+  type ConfigEntry,
+  codecError,
+  decode,
+  encodeConfigEntry,
+  type Kind,
+  MAX_WRITTEN_DEPTH,
+} from '#codec'
 import { MAX_CHAIN_BYTES, MIB, sizeOf, TARGET_BYTES } from '../chains/size.ts'
 import { firstNewProblem } from './envoy/new-problems.ts'
 
@@ -12,8 +20,6 @@ const MAX_EXTENSIONS = 256
 const MAX_FAILOVER_TARGETS = 256
 /** Below MSGPACK_REQUEST_LIMITS, which also cover the request around the entry. */
 const ENTRY_LIMITS = { records: 16_000, values: 900_000 }
-/** Half of what the msgpack reader allows, which leaves room for any message around the entry. */
-const MAX_ENTRY_DEPTH = 32
 /** The encoding of an entry has up to three versions of a field, for older readers. */
 const MAX_ENCODED_COPIES = 3
 
@@ -59,7 +65,7 @@ function* exceededLimits(entry: ConfigEntry, values: number): Generator<string> 
 /** Returns the limit that an entry exceeds, unless its previous version did: that must not block a new deny. */
 export function findEntrySizeProblem(entry: ConfigEntry, previous: ConfigEntry | undefined): string | undefined {
   const { depth, values } = measure(entry)
-  if (depth > MAX_ENTRY_DEPTH && depth > measure(previous).depth)
-    return `the entry is nested ${depth} levels deep; the limit is ${MAX_ENTRY_DEPTH}`
+  if (depth > MAX_WRITTEN_DEPTH && depth > measure(previous).depth)
+    return `the entry is nested ${depth} levels deep; the limit is ${MAX_WRITTEN_DEPTH}`
   return firstNewProblem(exceededLimits(entry, values), () => (previous ? exceededLimits(previous, Infinity) : []))
 }

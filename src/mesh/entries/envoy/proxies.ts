@@ -9,9 +9,13 @@
 import { canonicalHost, parseNanoseconds } from '#base'
 import {
   type AccessLogs,
+  any,
   type ConfigEntry,
+  encode,
+  MAX_WRITTEN_DEPTH,
   type MeshConfigEntry,
   type NodeService,
+  nestingDepth,
   normalizeKey,
   type ProxyDefaults,
   type ServiceDefaults,
@@ -40,6 +44,13 @@ const MAX_PORT = 65_535
 /** `sun_path` is 108 bytes, including the terminating NUL. */
 const MAX_SOCKET_PATH_BYTES = 107
 const NO_MINIMUM = -MAX_ENVOY_DURATION_MS
+
+/** Envoy gets a copy of the format in every listener. Consul's default format has about 1,000 characters. */
+const MAX_LOG_FORMAT_CHARACTERS = 16_384
+/** A gateway has all of its filter chains on each address. */
+const MAX_BIND_ADDRESSES = 128
+/** Limits the settings that every listener repeats, times the listeners that a registration asks for. */
+const MAX_REPEATED_MIB = 16
 
 type Bounds = Readonly<Record<string, readonly [min: number, max: number]>>
 
@@ -146,10 +157,10 @@ function* proxyConfigProblems(name: string, config: Readonly<Record<string, unkn
   const address = config?.['bind_address']
   if (typeof address === 'string' && address !== '')
     yield* yieldFirstFieldProblem(`${name}.bind_address`, findIpOrHostNameProblem(address))
-  for (const [, at, bind] of members(
-    `${name}.envoy_gateway_bind_addresses`,
-    config?.['envoy_gateway_bind_addresses'],
-  )) {
+  const binds = members(`${name}.envoy_gateway_bind_addresses`, config?.['envoy_gateway_bind_addresses'])
+  if (binds.length > MAX_BIND_ADDRESSES)
+    yield `${name}.envoy_gateway_bind_addresses must have at most ${MAX_BIND_ADDRESSES} addresses`
+  for (const [, at, bind] of binds) {
     yield* numberProblems(at, withNormalizedKeys(bind), { port: [0, MAX_PORT] })
   }
 }
@@ -174,11 +185,37 @@ function* listenerProblems(prefix: string, { Expose, TransparentProxy }: Listeni
 
 function* accessLogProblems(name: string, { Enabled, TextFormat, JSONFormat }: AccessLogs): ValidationProblems {
   if (!Enabled) return
-  yield* yieldFirstFieldProblem(`${name}.TextFormat`, findAccessLogFormatProblem(TextFormat))
+  yield* yieldFirstFieldProblem(
+    `${name}.TextFormat`,
+    findAccessLogFormatProblem(TextFormat),
+    logLengthProblem(TextFormat),
+  )
   yield* yieldFirstFieldProblem(
     `${name}.JSONFormat`,
     jsonStrings(JSONFormat).map(findAccessLogFormatProblem).find(Boolean),
+    logLengthProblem(JSONFormat),
   )
+}
+
+const logLengthProblem = (format: string) =>
+  format.length > MAX_LOG_FORMAT_CHARACTERS ? `must be ${MAX_LOG_FORMAT_CHARACTERS} characters or fewer` : undefined
+
+function* repetitionProblems({
+  Upstreams,
+  Expose,
+  AccessLogs: logs,
+  EnvoyExtensions,
+  Config,
+}: NodeService['Proxy']): ValidationProblems {
+  const listeners = (Upstreams?.length ?? 0) + (Expose.Paths?.length ?? 0)
+  if (listeners === 0) return
+  const repeated = [
+    logs.Enabled ? [logs.Path, logs.TextFormat, logs.JSONFormat] : null,
+    EnvoyExtensions,
+    Config?.['envoy_listener_tracing_json'] ?? null,
+  ]
+  if (listeners * encode(any, repeated).length > MAX_REPEATED_MIB * 1024 * 1024)
+    yield `Proxy.AccessLogs, EnvoyExtensions and envoy_listener_tracing_json must take at most ${MAX_REPEATED_MIB} MiB, counted for each upstream and exposed path`
 }
 
 function jsonStrings(text: string): string[] {
@@ -241,20 +278,28 @@ export function* findMeshEntryProblems({ TLS }: MeshConfigEntry): ValidationProb
 }
 
 /** The fields of a registration that configure a proxy. */
-export type ProxyRegistration = Pick<NodeService, 'Kind' | 'Port' | 'Proxy'>
+export type ProxyRegistration = Pick<NodeService, 'Kind' | 'Port' | 'Proxy'> &
+  Partial<Pick<NodeService, 'Connect' | 'TaggedAddresses'>>
 
 /**
- * Finds values that Envoy would reject in a sidecar or gateway registration. Of other services, only the port is checked.
+ * Finds values that Envoy would reject in a sidecar or gateway registration. Of other services, only the port and the nesting are checked.
  */
 export function* findRegistrationForEnvoyProblems(service: ProxyRegistration, datacenter: string): ValidationProblems {
   yield* yieldFirstFieldProblem('Port', findPortNumberProblem(service.Port, { optional: true }))
+  const depth = nestingDepth([service.Proxy, service.Connect])
+  if (depth > MAX_WRITTEN_DEPTH) yield `it is nested ${depth} levels deep; the limit is ${MAX_WRITTEN_DEPTH}`
   if (service.Kind === '') return
   const proxy = service.Proxy
   const check = new EntryValidationContext(datacenter)
   yield* proxyConfigProblems('Proxy.Config', proxy.Config)
   yield* findProxySpellingProblems(proxy)
   yield* accessLogProblems('Proxy.AccessLogs', proxy.AccessLogs)
-  if (service.Kind !== 'connect-proxy') return
+  if (service.Kind !== 'connect-proxy') {
+    if (Object.keys(service.TaggedAddresses ?? {}).length > MAX_BIND_ADDRESSES)
+      yield `TaggedAddresses of a gateway must have at most ${MAX_BIND_ADDRESSES} addresses`
+    return
+  }
+  yield* repetitionProblems(proxy)
   yield* check.service('Proxy.DestinationServiceName', proxy.DestinationServiceName)
   if (proxy.LocalServiceAddress !== '') {
     yield* yieldFirstFieldProblem('Proxy.LocalServiceAddress', findIpOrHostNameProblem(proxy.LocalServiceAddress))
