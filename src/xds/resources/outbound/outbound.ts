@@ -1,6 +1,7 @@
 /**
  * A sidecar's outbound resources: one local listener and route configuration per upstream.
  */
+import { ObjectIdentityMemo } from '#base'
 import {
   hasSessionAffinity,
   isL7Protocol,
@@ -75,13 +76,16 @@ export const candidateRouteConfigNames = ({
   Listener.Name === ID ? `${ID}:transparent` : Listener.Name,
 ]
 
+const upstreamsById = new ObjectIdentityMemo<ReadonlyMap<string, readonly ResolvedUpstream[]>>()
+
 /**
  * Returns the name of an upstream's route configuration. Upstreams with the same ID may need separate route
  * configurations: they may differ in connect timeout or mesh gateway mode, and therefore in their clusters.
  */
 export function routeConfigName({ Upstreams, Datacenter }: RouteNaming, upstream: ResolvedUpstream): string {
   const [shared, own] = candidateRouteConfigNames(upstream)
-  const first = Upstreams.find(({ ID }) => ID === upstream.ID)
+  if (Upstreams.length === 0) return shared
+  const first = upstreamsById.get([Upstreams], () => Map.groupBy(Upstreams, ({ ID }) => ID)).get(upstream.ID)?.[0]
   if (!first || first.Listener.Name === upstream.Listener.Name) return shared
   // An implicit (transparent proxy) upstream takes its settings from the first explicit upstream with the same ID, so
   // both can share routes. The exception is an upstream in another datacenter, whose default mesh gateway mode may
