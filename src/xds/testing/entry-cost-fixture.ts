@@ -15,6 +15,7 @@ import {
 } from '#mesh'
 import { StoredRoots } from '#state'
 import type { Subject } from '../../codec/testing/growth-fixture.ts'
+import { countScans } from '../../codec/testing/scan-count-fixture.ts'
 import { type Federation, federation } from '../../endpoints/testing/datacenters-fixture.ts'
 import { proxyWatcherFor, watchOptions } from '../../proxy-watch/testing/watcher-fixture.ts'
 import { EnvoyMessageCodec } from '../messages.ts'
@@ -156,35 +157,6 @@ export const COMBINED_SUBJECTS: readonly EntrySubject[] = [
   ofKinds('service-splitter', 'http-route'),
   ofKinds('api-gateway', 'http-route'),
 ]
-
-const SCANS = [
-  [
-    Array.prototype,
-    'map flatMap filter forEach reduce some every find findIndex findLast includes indexOf join sort toSorted',
-  ],
-  [Object, 'keys values entries'],
-] as const
-
-/** Counts the items of the lists and maps that `run` scans. That is repeatable, unlike time, but misses plain loops. */
-async function countScans(run: () => Promise<void>): Promise<number> {
-  let items = 0
-  const originals = SCANS.flatMap(([owner, names]) =>
-    names.split(' ').map((name) => ({ owner, name, original: Reflect.get(owner, name) })),
-  )
-  for (const { owner, name, original } of originals) {
-    Reflect.set(owner, name, function (this: unknown[], ...args: unknown[]) {
-      const result = Reflect.apply(original, this, args)
-      items += owner === Object ? (result as unknown[]).length : this.length
-      return result
-    })
-  }
-  try {
-    await run()
-  } finally {
-    for (const { owner, name, original } of originals) Reflect.set(owner, name, original)
-  }
-  return items
-}
 
 const messages = await EnvoyMessageCodec.load()
 const envoy = resolveEnvoyFeatures(ENVOY_PROFILES[0]!.build)
