@@ -4,6 +4,7 @@
 import { existsSync } from 'node:fs'
 import { flushCompileCache } from 'node:module'
 import { dirname, join, resolve, sep } from 'node:path'
+import { setFlagsFromString } from 'node:v8'
 import type { AuditLogConfig, LoadedConfig, RunningAgent } from '#agent'
 import {
   CONSUL_VERSION,
@@ -131,6 +132,8 @@ SIGHUP reloads the reloadable settings, and SIGUSR1 dumps all metrics to standar
 /** Runs an agent with the flags in `context.args`. @returns the exit status */
 export async function runAgent(context: CommandContext, onRunning = (_agent: RunningAgent) => {}): Promise<number> {
   const { args, warn, stdout } = context
+  // bin/hanse sizes this thread's young generation. The flag would also override the smaller sizes of worker threads.
+  setFlagsFromString('--max-semi-space-size=0')
   const toOutput = createLogWriter(stdout)
   const { loadConfig, openDataDirectory } = await import('#agent')
   const loaded = loadConfig({ args })

@@ -1,6 +1,6 @@
 /**
  * One server that serves reads from three threads, as clients see it: revoked permissions, blocking queries, DNS
- * changes, port conflicts and metrics.
+ * changes, port conflicts, metrics and heap sizes.
  */
 import assert from 'node:assert/strict'
 import { createSocket } from 'node:dgram'
@@ -17,15 +17,32 @@ const CONNECTIONS = 12
 const dnsPacket: { encode(packet: object): Buffer; decode(message: Buffer): { answers: { data: string }[] } } =
   createRequire(import.meta.url)('dns-packet')
 
+const OLD_GENERATION_MIB = 500
+/** Makes each thread print how much of its heap limit is for the young generation, which is three semi-spaces. */
+const PRINT_YOUNG_GENERATION = `import { writeSync } from 'node:fs'
+  import { getHeapStatistics } from 'node:v8'
+  import { isMainThread } from 'node:worker_threads'
+  const mib = getHeapStatistics().heap_size_limit / 2 ** 20 - ${OLD_GENERATION_MIB}
+  writeSync(1, 'young generation: ' + (isMainThread ? 'main ' : 'worker ') + mib + '\\n')`
+
 let server: ServerProcess
 
 before(async () => {
-  server = await ServerProcess.start({
-    performance: { reader_threads: 2 },
-    acl: { enabled: true, default_policy: 'deny', tokens: { initial_management: MANAGEMENT } },
-  })
+  const preload = `data:text/javascript,${encodeURIComponent(PRINT_YOUNG_GENERATION)}`
+  server = await ServerProcess.start(
+    {
+      performance: { reader_threads: 2 },
+      acl: { enabled: true, default_policy: 'deny', tokens: { initial_management: MANAGEMENT } },
+    },
+    { NODE_OPTIONS: `--max-old-space-size=${OLD_GENERATION_MIB} --import=${preload}` },
+  )
 })
 after(() => server.stop())
+
+test("the main thread's young generation is limited, and the worker threads keep their smaller ones", () => {
+  const sizes = new Set(server.output.match(/(?<=young generation: ).+/g))
+  assert.deepEqual(sizes, new Set(['main 24', 'worker 3']))
+})
 
 const asManagement = `X-Consul-Token: ${MANAGEMENT}\r\n`
 

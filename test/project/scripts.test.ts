@@ -149,15 +149,15 @@ test('bin/hanse passes the memory-saving options only to a server, and only on a
   const { folder, hanse } = madeUpCheckout(t, { main: 'console.log(process.execArgv.join(), process.argv[2])' })
   assert.match(
     hanse(join(folder, 'bin/hanse'), ['agent']).stdout,
-    /,--no-node-snapshot,--no-maglev,--flush-baseline-code,--heap-growing-percent=30,--expose-gc agent\n$/,
+    /,--no-node-snapshot,--no-maglev,--flush-baseline-code,--heap-growing-percent=30,--expose-gc,--max-semi-space-size=8 agent\n$/,
   )
   assert.doesNotMatch(hanse(join(folder, 'bin/hanse'), ['members', 'agent']).stdout, /snapshot/)
   for (const [version, expected] of [
     [
       '26.1.0',
-      / --no-node-snapshot --no-maglev --flush-baseline-code --heap-growing-percent=30 --expose-gc \S+main.ts agent\n$/,
+      / --no-node-snapshot --no-maglev --flush-baseline-code --heap-growing-percent=30 --expose-gc --max-semi-space-size=8 \S+main.ts agent\n$/,
     ],
-    ['28.0.0', /Warning --expose-gc \S+main.ts agent\n$/],
+    ['28.0.0', /Warning --expose-gc --max-semi-space-size=8 \S+main.ts agent\n$/],
   ] as const) {
     const other = madeUpCheckout(t, { pinned: false, systemNode: fakeNode(version) })
     assert.match(other.hanse(join(other.folder, 'bin/hanse'), ['agent']).stdout, expected)
