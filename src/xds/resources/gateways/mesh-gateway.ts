@@ -73,7 +73,8 @@ export function meshGatewayResources(proxyConfig: MeshGatewayProxyConfig, envoy:
     Config,
     ConnectTimeoutMs,
     envoy,
-    routesInstances: routesInstances === true,
+    // Only other datacenters send instance SNIs, and each cluster takes about 40 kB of Envoy's memory.
+    routesInstances: routesInstances === true && proxyConfig.OtherDatacenters.length > 0,
   })
   const chains = [
     ...sniChains('gatewayToRemote', remote),
