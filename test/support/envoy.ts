@@ -65,28 +65,29 @@ export interface EnvoyOptions {
   readonly env?: Readonly<Record<string, string>>
 }
 
-const Registration = struct('Registration', { ID: string, Proxy: ConnectProxyConfig })
+const Registration = struct('Registration', { ID: string, Kind: string, Proxy: ConnectProxyConfig })
 
 /** Reads a proxy's `Config` as `hanse connect envoy` does: merged with config entries and the server's defaults. */
 export const bootstrapConfigOf = async (client: HttpClient, id: string, node?: string) =>
-  (await proxyOf(client, id, node)).Config ?? {}
+  (await registrationOf(client, id, node)).Proxy.Config ?? {}
 
-async function proxyOf(client: HttpClient, id: string, node?: string) {
-  if (node === undefined) return (await client.get({ path: `/v1/agent/service/${id}`, kind: Registration })).Proxy
+async function registrationOf(client: HttpClient, id: string, node?: string) {
+  if (node === undefined) return client.get({ path: `/v1/agent/service/${id}`, kind: Registration })
   const { Services } = await client.get({
     path: `/v1/catalog/node-services/${node}?merge-central-config`,
     kind: struct('NodeServices', { Services: list(Registration) }),
   })
   const found = Services?.find(({ ID }) => ID === id)
   assert.ok(found, `${id} is not registered on ${node}`)
-  return found.Proxy
+  return found
 }
 
 /** Builds the product's bootstrap, with a runtime that the admin API can change. */
 async function bootstrapOf(options: EnvoyOptions, adminPort: number): Promise<object> {
   const { datacenter, id, node, token = '', xdsCaPem, dnsPort, reports, extraStats, startedByConsul, memory } = options
   const { client } = datacenter
-  const proxy = client && !startedByConsul ? await proxyOf(client, id, node) : undefined
+  const registration = client && !startedByConsul ? await registrationOf(client, id, node) : undefined
+  const proxy = registration?.Proxy
   const config = proxy
     ? proxy.Config
     : { envoy_short_stats: false, ...(startedByConsul && { envoy_traffic_reports: false }) }
@@ -94,6 +95,7 @@ async function bootstrapOf(options: EnvoyOptions, adminPort: number): Promise<ob
     proxyId: id,
     service: id,
     isSidecar: Boolean(proxy?.DestinationServiceName),
+    isMeshGateway: registration?.Kind === 'mesh-gateway',
     datacenter: datacenter.name,
     node,
     server: {

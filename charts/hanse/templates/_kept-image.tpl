@@ -7,7 +7,7 @@ long as nothing else about them changes.
 The first version whose "pod-init -gateway" has the flags, requests and bootstrap of this one, and their checksum.
 src/cli/k8s/pod-init-gateway.test.ts prints the new marker when they change.
 */}}
-{{- define "hanse.gatewayBootstrapMarker" -}}0.7.0+ecb99b0a6e3d{{- end -}}
+{{- define "hanse.gatewayBootstrapMarker" -}}0.7.0+8b92b6a15d21{{- end -}}
 
 {{/* Whether the mesh gateways run Hanse's code after their start, so that an earlier image would keep its faults. */}}
 {{- define "hanse.meshGatewayRunsHanse" -}}

@@ -110,6 +110,7 @@ export async function generateEnvoyBootstrapJson(
     proxyId: proxy.ID,
     service: DestinationServiceName || proxy.Service,
     isPublic: LOAD_BALANCED_GATEWAYS.has(proxy.Kind),
+    isMeshGateway: proxy.Kind === 'mesh-gateway',
     datacenter: proxy.Datacenter,
     server: await resolveXdsServer(context, agent, http, proxy.Datacenter),
     config: Config ?? {},

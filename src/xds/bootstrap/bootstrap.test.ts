@@ -285,14 +285,20 @@ for (const [key, value, problem] of [
   })
 }
 
-test('only the sidecar of a namespaced pod defers the creation of clusters, and the short list that of statistics', () => {
-  const deferred = (config: Json) => {
-    const { deferred_stat_options: stats, cluster_manager: manager } = buildBootstrap({ ...FRONT, config })
+test('only a namespaced sidecar and a mesh gateway defer the creation of clusters, and the short list that of statistics', () => {
+  const deferred = (config: Json, isMeshGateway = false) => {
+    const { deferred_stat_options: stats, cluster_manager: manager } = buildBootstrap({
+      ...FRONT,
+      config,
+      isMeshGateway,
+    })
     return [stats?.enable_deferred_creation_stats, manager?.enable_deferred_cluster_creation]
   }
   assert.deepEqual(deferred({ additional_proxy_ids: [] }), [true, true])
   assert.deepEqual(deferred({}), [true, undefined])
-  assert.deepEqual(deferred(ALL_STATS), [undefined, undefined])
+  assert.deepEqual(deferred({}, true), [true, true])
+  for (const isMeshGateway of [false, true])
+    assert.deepEqual(deferred(ALL_STATS, isMeshGateway), [undefined, undefined])
 })
 
 test('with all statistics, only a namespaced sidecar and a gateway that asks for them get the fast statistics tags', () => {

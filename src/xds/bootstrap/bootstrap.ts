@@ -66,6 +66,8 @@ export interface BootstrapOptions {
   readonly isSidecar?: boolean
   /** Whether the proxy is an ingress or API gateway, whose clients are outside the mesh. */
   readonly isPublic?: boolean
+  /** A mesh gateway has clusters for every service of its datacenter. */
+  readonly isMeshGateway?: boolean
   readonly datacenter: string
   /** The catalog node that the proxy is registered on, if that node is not the xDS server's own node. */
   readonly node?: string
@@ -227,7 +229,7 @@ export function buildBootstrap(options: BootstrapOptions): Bootstrap {
     stats_config: settings.message('envoy_stats_config_json') ?? statsConfig(options, settings),
     ...(flush === undefined ? {} : { stats_flush_interval: flush }),
     ...(tracing === undefined ? {} : { tracing }),
-    ...deferredClusterCreationOptions(config, hasShortStats(settings)),
+    ...deferredClusterCreationOptions(options, hasShortStats(settings)),
     dynamic_resources: DYNAMIC_RESOURCES,
   }
 }

@@ -1,5 +1,5 @@
 /**
- * Bootstrap settings that reduce the memory use of a sidecar that has clusters for many services but calls only a few
+ * Bootstrap settings that reduce the memory use of a proxy that has clusters for many services but calls only a few
  * of them.
  */
 import { podFactsIn } from '#mesh'
@@ -23,13 +23,14 @@ export const hasSharedListener = (config: Readonly<Record<string, unknown>>): bo
   podFactsIn(config).additionalProxyIds !== undefined
 
 /**
- * Enables deferred creation of clusters and stats for the sidecars of pods with a shared listener, and of stats for
- * proxies with the short list. It stays off for others, because existing alerts may rely on the stats of unused clusters.
+ * Enables deferred creation of clusters and stats for the sidecars of pods with a shared listener, and for mesh gateways
+ * with the short list. Other proxies with that list defer only stats. It stays off for the rest, because existing alerts
+ * may rely on the stats of unused clusters.
  */
 export function deferredClusterCreationOptions(
-  config: Readonly<Record<string, unknown>>,
+  { config, isMeshGateway }: { readonly config: Readonly<Record<string, unknown>>; readonly isMeshGateway?: boolean },
   hasShortStats: boolean,
 ): Fields {
-  if (hasSharedListener(config)) return DEFERRED_CLUSTER_CREATION
+  if (hasSharedListener(config) || (isMeshGateway && hasShortStats)) return DEFERRED_CLUSTER_CREATION
   return hasShortStats ? DEFERRED_STATS : {}
 }
