@@ -7,6 +7,7 @@
  * with the root (in the primary) or the current intermediate (in a secondary), which matches the roots that it serves.
  */
 import { X509Certificate } from 'node:crypto'
+import { BoundedMap } from '#base'
 import { type CARoot, type CertificateSigner, signerFromPem } from '#codec'
 import type { ReadTx } from '#state'
 import { formatColonHex, privateKeyToPem, subjectKeyIdOf } from './certificates.ts'
@@ -104,6 +105,15 @@ export interface SigningCertificate {
   readonly isRoot: boolean
 }
 
+/** An idle server reads its signing certificate several times a second, and parsing it is costly. */
+const keyIds = new BoundedMap<string, string>({ maxEntries: 16 })
+
+function keyIdOf(certPem: string): string {
+  const keyId = keyIds.get(certPem) ?? subjectKeyIdOf(new X509Certificate(certPem))
+  keyIds.set(certPem, keyId)
+  return keyId
+}
+
 function storedIssuer(tx: ReadTx, roots: readonly CARoot[]): StoredSigner | undefined {
   try {
     const { issuer }: StoredStaging = JSON.parse(tx.trustSecrets.get(STAGED_CA_SECRET_NAME) ?? '{}')
@@ -123,11 +133,11 @@ export function readSigningCertificate(tx: ReadTx): SigningCertificate | undefin
   const issuer = storedIssuer(tx, roots)
   if (issuer) {
     const { certPem, rootId } = issuer
-    return { certPem, keyId: subjectKeyIdOf(new X509Certificate(certPem)), rootId, isRoot: false }
+    return { certPem, keyId: keyIdOf(certPem), rootId, isRoot: false }
   }
   const active = roots.find(({ Active }) => Active)
   if (!active) return undefined
-  const isSigning = (pem: string) => subjectKeyIdOf(new X509Certificate(pem)) === active.SigningKeyID
+  const isSigning = (pem: string) => keyIdOf(pem) === active.SigningKeyID
   const certPem = [active.RootCert, ...(active.IntermediateCerts ?? [])].find(isSigning) ?? active.RootCert
   return { certPem, keyId: active.SigningKeyID, rootId: active.ID, isRoot: certPem === active.RootCert }
 }
@@ -140,7 +150,7 @@ export function readCARootsForClients(tx: ReadTx): readonly CARoot[] {
   const roots = tx.caRoots()?.Roots ?? []
   const issuer = storedIssuer(tx, roots)
   if (!issuer) return roots
-  const SigningKeyID = subjectKeyIdOf(new X509Certificate(issuer.certPem))
+  const SigningKeyID = keyIdOf(issuer.certPem)
   return roots.map((row) => (row.Active ? { ...row, SigningKeyID } : row))
 }
 

@@ -153,11 +153,18 @@ export function datacenterOfClientCertificate(dnsNames: readonly string[], domai
 
 const INTEGER = /^-?\d+$/
 
+/** Members are immutable, and periodic checks parse all of them many times a second. */
+const parsedMembers = new WeakMap<Member, ServerMember | undefined>()
+
 /**
  * Parses a member's server tags.
  * @returns undefined if the member is not a server
  */
 export function parseServerMember(member: Member): ServerMember | undefined {
+  return parsedMembers.getOrInsertComputed(member, parseTags)
+}
+
+function parseTags(member: Member): ServerMember | undefined {
   const { tags } = member
   const build = /^\d+\.\d+\.\d+/.exec(tags.build ?? '')
   const rpcPort = Number(tags.port)

@@ -100,7 +100,9 @@ export class ProxyLoadMonitor {
 
   /** Returns a problem for each server that refuses proxies. */
   problems(): readonly FederationProblem[] {
-    return [[this.#options.nodeName, this.load()] as const, ...this.#peers]
+    // The capacity in a load is read from the cgroup's files, which an idle server should not do for each status.
+    const own = this.#dependencies.admission.isRefusing ? this.load() : null
+    return [[this.#options.nodeName, own] as const, ...this.#peers]
       .filter(([, load]) => load?.IsRefusing)
       .map(([name, load]) => ({
         Code: 'SERVER_AT_CAPACITY',
