@@ -148,6 +148,12 @@ test('buildEtcdConfig() raises the quota for a member whose database is already 
   assert.equal(quota(8 * 2 ** 30), 8.5 * 2 ** 30)
 })
 
+test('buildEtcdConfig() sends the fewest heartbeats that etcd accepts, and enough for a peer with any timeout', () => {
+  const interval = (electionTimeoutMs: number) =>
+    buildEtcdConfig({ ...OPTIONS, electionTimeoutMs }, OLD)['heartbeat-interval']
+  assert.deepEqual([500, 600, 1_000, 2_000].map(interval), [100, 120, 200, 200])
+})
+
 test('buildEtcdConfig() has no TLS settings without TLS', () => {
   const config = buildEtcdConfig({ ...OPTIONS, tls: undefined, isNew: false }, OLD)
   assert.partialDeepStrictEqual(config, {

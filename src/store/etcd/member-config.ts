@@ -20,6 +20,10 @@ const DELETE_HEADROOM_BYTES = 536_870_912
  */
 const COMPACTION_RETENTION = '10m'
 const BACKEND_BATCH_INTERVAL_NS = 1_000_000_000
+/** The fewest that etcd accepts. Heartbeats are most of an idle member's work, and no write or read waits for one. */
+const HEARTBEATS_PER_ELECTION_TIMEOUT = 5
+/** A leader must also satisfy a member with the shortest election timeout, 500 ms. */
+const MAX_HEARTBEAT_INTERVAL_MS = 200
 
 /** The mTLS files, used for both client and peer connections. */
 export interface EtcdTlsFiles {
@@ -63,7 +67,7 @@ export function dataDirArgument(dataDir: string): string {
 /** Returns the content of a member's `--config-file`. */
 export function buildEtcdConfig(options: EtcdMemberOptions, binary: EtcdBinary): Record<string, unknown> {
   const { name, dataDir, bindAddress, clientPort, peerPort, clientUrl, peerUrl, tls, cluster, isNew, token } = options
-  const { fileBytes = 0 } = options
+  const { fileBytes = 0, electionTimeoutMs } = options
   const scheme = tls ? 'https' : 'http'
   return {
     name,
@@ -78,8 +82,11 @@ export function buildEtcdConfig(options: EtcdMemberOptions, binary: EtcdBinary):
     'auto-compaction-mode': 'periodic',
     'auto-compaction-retention': COMPACTION_RETENTION,
     'quota-backend-bytes': Math.max(ETCD_BACKEND_QUOTA_BYTES, fileBytes + DELETE_HEADROOM_BYTES),
-    'heartbeat-interval': 100,
-    'election-timeout': options.electionTimeoutMs,
+    'heartbeat-interval': Math.min(
+      MAX_HEARTBEAT_INTERVAL_MS,
+      Math.floor(electionTimeoutMs / HEARTBEATS_PER_ELECTION_TIMEOUT),
+    ),
+    'election-timeout': electionTimeoutMs,
     // Without a pre-vote, which etcd 3.4 lacks by default, a member that was slow deposes a healthy leader.
     'pre-vote': true,
     // The WAL makes writes durable. The backend file is flushed once a second instead of every 100 ms, and sooner under
