@@ -47,9 +47,23 @@ test('at L4, the same order applies, and a new deny for a namespace closes its o
   // Many namespaces, so that Envoy must accept a long regex.
   const many = Array.from({ length: 100 }, (_, at) => deny(`team-${at}-of-the-company_*`))
   const Sources = [allow('*'), deny('default_*'), allow('web'), deny('prod_job'), deny('test_*'), allow('test_web')]
+  // Enough denied services that the handshake needs several regexes.
+  const denied = Array.from({ length: 600 }, (_, at) => `prod_${at}-denied-service-name`)
+  many.push(...denied.map(deny))
   await intend('default_*', ...Sources, ...many)
   const listeners = [...world.sidecars, store()]
-  const expected = { prod_web: 200, prod_job: 0, test_web: 200, test_job: 0, web: 200, job: 0, 'a.b_web': 0 }
+  const expected = {
+    prod_web: 200,
+    prod_job: 0,
+    test_web: 200,
+    test_job: 0,
+    web: 200,
+    job: 0,
+    'a.b_web': 0,
+    [denied[0]!]: 0,
+    [denied[599]!]: 0,
+    [`${denied[599]}0`]: 200,
+  }
   for (const to of listeners) {
     await responds(to, { path: '/' }, world.leaf('prod_web'), 200)
     for (const [name, status] of Object.entries(expected)) await responds(to, { path: '/' }, world.leaf(name), status)

@@ -30,7 +30,9 @@ const classesOf = (name: string): readonly string[] =>
  * `foldCase()`.
  */
 export class IntentionDecisionTable {
-  readonly #byService = new Map<string, IntentionRule[]>()
+  readonly #rules: readonly IntentionRule[]
+  /** The positions of the rules, by their source and then their datacenter. */
+  readonly #positions = new Map<string, Map<string, number[]>>()
   readonly #defaultAllow: boolean
   /**
    * The sources named in intention rules, plus UNLISTED_SOURCE_PLACEHOLDER. A namespace wildcard represents the
@@ -40,21 +42,14 @@ export class IntentionDecisionTable {
   readonly datacenters: ReadonlySet<string>
 
   constructor({ Rules, DefaultAllow }: InboundIntentionPolicy) {
+    this.#rules = Rules
     this.#defaultAllow = DefaultAllow
     const nameOf = ({ Source }: IntentionRule) => (Source === '*' ? UNLISTED_SOURCE_PLACEHOLDER : foldCase(Source))
     this.services = new Set([UNLISTED_SOURCE_PLACEHOLDER, ...Rules.map(nameOf)])
     this.datacenters = new Set([UNLISTED_SOURCE_PLACEHOLDER, ...Rules.map(({ SourceDatacenter }) => SourceDatacenter)])
-    const covered = Map.groupBy(
-      [...this.services].flatMap((name) => classesOf(name).map((source) => ({ source, name }))),
-      ({ source }) => source,
-    )
-    for (const rule of Rules) {
-      // Preserves rule order: most specific first.
-      for (const { name } of covered.get(nameOf(rule)) ?? []) {
-        const rules = this.#byService.get(name)
-        if (rules) rules.push(rule)
-        else this.#byService.set(name, [rule])
-      }
+    for (const [position, rule] of Rules.entries()) {
+      const byDatacenter = this.#positions.getOrInsertComputed(nameOf(rule), () => new Map())
+      byDatacenter.getOrInsert(rule.SourceDatacenter, []).push(position)
     }
   }
 
@@ -65,11 +60,13 @@ export class IntentionDecisionTable {
 
   /** Returns the rule that decides about a caller; undefined if the default policy does. */
   ruleFor(service: string, datacenter: string): IntentionRule | undefined {
-    const known = classesOf(service).find((name) => this.services.has(name))
-    const rules = this.#byService.get(known ?? UNLISTED_SOURCE_PLACEHOLDER) ?? []
-    return pickHighestPrecedenceRule(
-      rules.filter(({ SourceDatacenter }) => SourceDatacenter === '' || SourceDatacenter === datacenter),
-    )
+    const positions: number[] = []
+    for (const name of classesOf(service)) {
+      const byDatacenter = this.#positions.get(name)
+      if (byDatacenter)
+        positions.push(...(byDatacenter.get('') ?? []), ...((datacenter && byDatacenter.get(datacenter)) || []))
+    }
+    return pickHighestPrecedenceRule(positions.sort((a, b) => a - b).map((position) => this.#rules[position]!))
   }
 }
 
