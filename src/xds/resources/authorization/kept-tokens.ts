@@ -23,19 +23,32 @@ const HEADER_NAME = /^:?[\w!#$%&'*+.^`|~-]+$/
 const changedHeaders = ({ forward, from_headers = [], from_params }: Provider): string[] =>
   forward ? [] : [...from_headers.map(({ name = '' }) => name.toLowerCase()), ...(from_params ? [':path'] : [])]
 
-/** Matches the callers that have a valid token from a provider, and whose intention names that provider. */
-function callersWithToken({ policies = {} }: Rules, provider: Provider): Principal[] {
-  const { header_in_metadata: header, payload_in_metadata: payload = '' } = provider
-  const namesProvider = (rule: unknown) => JSON.stringify(rule).includes(JSON.stringify({ key: header ?? payload }))
-  const metadata_matcher = jwtMetadataMatcher(header ? [header, 'alg'] : [payload, 'iss'], { present_match: true })
-  return Object.values(policies)
-    .flatMap(({ permissions = [], principals = [] }) =>
-      // A requirement for all requests of a caller is the second half of its principal (intentions.ts).
-      namesProvider(permissions)
-        ? principals
-        : principals.filter(namesProvider).map(({ and_ids }) => and_ids!.ids![0]!),
-    )
-    .map((callers) => ({ and_ids: { ids: [callers, { sourced_metadata: { metadata_matcher } }] } }))
+/** Matches the callers that have a valid token from one of these providers, and whose intention names that provider. */
+function callersWithToken({ policies = {} }: Rules, providers: readonly Provider[]): Principal[] {
+  const hasTokenByKey = new Map(
+    providers.map(({ header_in_metadata: header, payload_in_metadata: payload = '' }) => {
+      const metadata_matcher = jwtMetadataMatcher(header ? [header, 'alg'] : [payload, 'iss'], { present_match: true })
+      return [header ?? payload, { sourced_metadata: { metadata_matcher } }]
+    }),
+  )
+  const withTokenNamedIn = (rule: unknown, callers: () => readonly Principal[]): Principal[] => {
+    const ids = [...new Set(metadataKeysIn(rule))].flatMap((key) => hasTokenByKey.get(key) ?? [])
+    return ids.length === 0 ? [] : [{ and_ids: { ids: [{ or_ids: { ids: callers() } }, { or_ids: { ids } }] } }]
+  }
+  return Object.values(policies).flatMap(({ permissions = [], principals = [] }) => [
+    ...withTokenNamedIn(permissions, () => principals),
+    // A requirement for all requests of a caller is the second half of its principal (intentions.ts).
+    ...principals.flatMap((principal) => withTokenNamedIn(principal, () => [principal.and_ids!.ids![0]!])),
+  ])
+}
+
+function metadataKeysIn(rule: unknown): string[] {
+  const keys: string[] = []
+  JSON.stringify(rule, (name, value) => {
+    if (name === 'key') keys.push(value)
+    return value
+  })
+  return keys
 }
 
 const saving = (headers: readonly string[]): AnyMessage =>
@@ -85,6 +98,6 @@ export function tokenKeepers(
     (name) => HEADER_NAME.test(name) && !claims.includes(name),
   )
   if (headers.length === 0) return { before: {}, after: {} }
-  const callers = removing.flatMap((provider) => callersWithToken(rules, provider))
+  const callers = callersWithToken(rules, removing)
   return { before: { save: saving(headers) }, after: { select: selecting(callers), restore: restoring(headers) } }
 }

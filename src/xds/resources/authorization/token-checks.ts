@@ -21,6 +21,8 @@ import { tokenKeepers } from './kept-tokens.ts'
 const JWT_TYPE = 'envoy.extensions.filters.http.jwt_authn.v3.JwtAuthentication'
 type Provider = Message<'envoy.extensions.filters.http.jwt_authn.v3.JwtProvider'>
 type Rules = Message<'envoy.config.rbac.v3.RBAC'>
+type Permission = Message<'envoy.config.rbac.v3.Permission'>
+type Principal = Message<'envoy.config.rbac.v3.Principal'>
 type Manager = AnyMessage & HttpConnectionManagerConfig
 
 /** Starts the names of the filters that this file adds. */
@@ -72,7 +74,29 @@ const mapClaims = <T>(holder: T, change: (matcher: object) => object): T =>
 export const withSourcedClaims = (filter: HttpFilter): HttpFilter =>
   mapClaims(filter, (metadata_matcher) => ({ sourced_metadata: { metadata_matcher } }))
 
-/** Returns the rules as if the request had every token, provided that it has no valid one and Envoy has the keys. */
+/** Returns a condition on requests in the form that can be combined with conditions on callers. */
+function asPrincipal({
+  and_rules,
+  or_rules,
+  not_rule,
+  any,
+  header,
+  url_path,
+  sourced_metadata,
+}: Permission): Principal {
+  if (and_rules) return { and_ids: { ids: and_rules.rules?.map(asPrincipal) ?? [] } }
+  if (or_rules) return { or_ids: { ids: or_rules.rules?.map(asPrincipal) ?? [] } }
+  if (not_rule) return { not_id: asPrincipal(not_rule) }
+  if (header) return { header }
+  if (url_path) return { url_path }
+  if (sourced_metadata) return { sourced_metadata }
+  return any ? { any } : { not_id: { any: true } }
+}
+
+/**
+ * Returns rules that allow a request if it has no valid token, Envoy has the keys, and every token together would
+ * admit it. They are one policy, because each further one would repeat the list of providers.
+ */
 function shadowRules(rules: Rules, providers: readonly Provider[]): Rules {
   const known = providers
     .flatMap(({ header_in_metadata: header, payload_in_metadata: payload = '', failed_status_in_metadata = '' }) => [
@@ -80,14 +104,17 @@ function shadowRules(rules: Rules, providers: readonly Provider[]): Rules {
       jwtMetadataMatcher([failed_status_in_metadata, 'message'], { string_match: { exact: NO_KEYS_MESSAGE } }),
     ])
     .map((metadata) => ({ metadata }))
-  const policies = Object.entries(rules.policies ?? {}).map(([name, { permissions, principals }]) => [
-    name,
-    {
-      permissions: mapClaims(permissions, () => ({ not_rule: { or_rules: { rules: known } } })),
-      principals: mapClaims(principals, () => ({ not_id: { or_ids: { ids: known } } })),
-    },
-  ])
-  return { ...rules, policies: Object.fromEntries(policies) }
+  const matched = Object.values(mapClaims(rules.policies ?? {}, () => ({ any: true }))).map(
+    ({ permissions = [], principals: ids = [] }) => ({
+      and_ids: { ids: [{ or_ids: { ids } }, asPrincipal({ or_rules: { rules: permissions } })] },
+    }),
+  )
+  const denying = (principals: readonly Principal[]): Rules => ({
+    action: 'DENY',
+    policies: { challenge: { permissions: [{ any: true }], principals } },
+  })
+  if (rules.action === 'DENY') return denying([...known, ...matched])
+  return matched.length === 0 ? rules : denying([...known, { not_id: { or_ids: { ids: matched } } }])
 }
 
 /** The filter that evaluates the shadow rules. The enforcing filter would record their result only after its response. */
