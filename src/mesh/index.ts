@@ -191,6 +191,7 @@ export {
 } from './intentions/edit.ts'
 export { withoutForfeitedDenies } from './intentions/forfeited.ts'
 export { findLocalIntentionsSizeProblem, mergeLocalIntentions } from './intentions/local.ts'
+export { countConditions } from './intentions/size.ts'
 export { intentionSourcesOf } from './intentions/sources.ts'
 export {
   type IntentionSuggestion,

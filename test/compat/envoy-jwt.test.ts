@@ -222,6 +222,25 @@ test('a request gets 401 only if a token would have admitted it', async () => {
   assert.equal(headers['grpc-status'], '16')
 })
 
+test('in a long list, the first matching permission decides, and asks for its token', async () => {
+  const many = Array.from({ length: 100 }, (_, at) => [
+    needs(`/${at}`),
+    { Action: 'allow', HTTP: { PathExact: `/${at}` } },
+    { Action: 'deny', HTTP: { PathExact: `/${at}/denied`, Methods: ['GET'] } },
+    needs(`/${at}/denied`),
+  ])
+  await permit(...many.flat())
+  const headers = await bearer()
+  await awaitAccepted(headers, '/99')
+  for (const at of [0, 50, 99]) {
+    await assertStatus(200, `/${at}`, headers)
+    await assertStatus(401, `/${at}`)
+    for (const sent of [{}, headers]) await assertStatus(403, `/${at}/denied`, sent)
+  }
+  await permit()
+  for (const to of envoys()) await responds(to, { path: '/99', headers }, partner, 403)
+})
+
 test('proxies keep their keys while the key server fails and intentions change, and follow a rotation', async () => {
   await Promise.all(['envoy-sidecar-proxy', 'exit'].map(awaitBackgroundFetch))
   for (const trouble of ['error', 'reset', 'silence'] as const) {

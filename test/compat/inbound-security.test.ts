@@ -91,6 +91,21 @@ test('a path deny applies to all spellings of the path, and other paths reach th
   }
 })
 
+test('the first match wins in a long list of permissions that many callers share', async () => {
+  const Permissions = Array.from({ length: 100 }, (_, at) => [
+    allow({ PathPrefix: `/${at}/open` }),
+    deny({ PathPrefix: `/${at}/` }),
+    allow({ PathPrefix: `/${at}/late` }),
+  ]).flat()
+  await world.intend(['web', ...'abcdefgh'].map((Name) => ({ Name, Permissions })))
+  for (const to of world.inbound) await responds(to, { path: '/99/late' }, web, 403)
+  for (const at of [0, 49, 50, 99]) {
+    await assertStatus(200, { path: `/${at}/open` })
+    for (const path of [`/${at}/late`, `//${at}/late`]) await assertStatus(403, { path }, world.leaf('h'))
+  }
+  await assertStatus(200, { path: '/99/late' }, world.leaf('other'))
+})
+
 test('a prefix that ends in a dot, a semicolon or two slashes denies no other paths', async () => {
   await permit(...['/.', '//', '/a;'].map((PathPrefix) => deny({ PathPrefix })))
   for (const path of ['/.git', '/%2egit', '//x', '/a;x']) await assertStatus(403, { path })

@@ -14,6 +14,7 @@ import { compileServiceChain, declaredL7Ports } from '../chains/port-chains.ts'
 import { inheritsProtocol, withoutInheritedProtocols } from '../chains/service-protocol.ts'
 import { destinationNamespaceOf } from '../destinations.ts'
 import { meshError } from '../errors.ts'
+import { findIntentionSizeProblems } from '../intentions/size.ts'
 import { isL7Protocol } from '../names.ts'
 import { findProblemIntroducedByWrite } from './consul-validation.ts'
 import { deepFreeze } from './deep-freeze.ts'
@@ -63,15 +64,18 @@ export function validateConfigEntryWrite(
 }
 
 /**
- * Returns why a write would have rejected a valid entry that is among `all`, apart from its discovery chains and the
- * protections that close what they guard.
+ * Returns why a write would have rejected a valid entry that is among `all`, apart from its size, its discovery chains
+ * and the protections that close what they guard.
  */
 export function findProblemInUse(all: ConfigEntrySource, entry: ConfigEntry, datacenter: string): string | undefined {
   const place = { kind: entry.Kind, name: configEntryName(entry) }
   const without = overlayConfigEntryChange(all, { ...place, entry: undefined })
   return (
     findProblemIntroducedByWrite(without, all, place) ??
-    findIntroducedEnvoyProblem(entry, undefined, datacenter, findUnenforceableProtections(entry))
+    findIntroducedEnvoyProblem(entry, undefined, datacenter, [
+      ...findIntentionSizeProblems(entry),
+      ...findUnenforceableProtections(entry),
+    ])
   )
 }
 

@@ -23,7 +23,7 @@ import { podFactsIn } from '../pod-facts.ts'
 import type { UpstreamWithClusters } from './build-upstream.ts'
 import { telemetryCollectorUpstream } from './collector.ts'
 import { exposedChecks, exposedPaths } from './exposed.ts'
-import { buildIntentionRules } from './intention-rules.ts'
+import { buildIntentionRules, describeOversizedRules } from './intention-rules.ts'
 import {
   applicationPortsOf,
   type EnforcingPod,
@@ -151,7 +151,15 @@ export function buildOwnSidecarConfig(inputs: SidecarParts): OwnSidecarConfig {
     ExposedChecks: exposedChecks(inputs),
     Config: primary.Config,
     Collector: inputs.collector ? telemetryCollectorUpstream(inputs.collector) : null,
-    Unsupported: unsupported(inputs),
+    Unsupported: [
+      ...unsupported(inputs),
+      ...[primary, ...others].flatMap(({ Service, Public, PortPolicies = [] }) =>
+        describeOversizedRules(
+          Service,
+          [Public, ...PortPolicies].map(({ Rules }) => Rules),
+        ),
+      ),
+    ],
     Upstreams: inputs.upstreams.map(({ upstream }) => upstream),
   })
 }

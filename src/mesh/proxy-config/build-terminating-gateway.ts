@@ -27,7 +27,7 @@ import type { LinkedServiceConfig, LinkedServiceTarget, TerminatingGatewayConfig
 import { instancesToEndpoints } from './endpoints.ts'
 import { gatewayBindAddresses } from './gateway-binds.ts'
 import { inboundHttpSettings } from './inbound-http.ts'
-import { buildIntentionRules } from './intention-rules.ts'
+import { buildIntentionRules, describeOversizedRules } from './intention-rules.ts'
 import { filterToUniqueValidSnis } from './server-names.ts'
 import type { ProxyLeafCertificate } from './types.ts'
 import { readOpaqueNumber } from './upstreams.ts'
@@ -143,6 +143,7 @@ export function buildTerminatingGatewayConfig(inputs: TerminatingGatewayInputs):
     Unsupported: [
       ...unsupported,
       ...unsupportedExtensions('terminating-gateway', inputs.defaults),
+      ...services.flatMap(({ Name, Rules }) => describeOversizedRules(Name, [Rules])),
       ...services.flatMap(({ Name, SkippedExtension: skipped }) =>
         skipped === undefined
           ? []

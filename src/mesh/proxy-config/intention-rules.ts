@@ -2,7 +2,9 @@
  * Converts intentions to the rules that a sidecar applies to downstream services, in precedence order.
  */
 import { DEFAULT_NAMESPACE, escapeRegex, ObjectIdentityMemo, parseNamespaceWildcard } from '#base'
-import type { Intention, IntentionPermission } from '#codec'
+import { Intention } from '#codec'
+import { intentionPrecedence } from '../entries/intentions.ts'
+import { ENFORCED_MULTIPLE, findExceededLimits, sharePermissions } from '../intentions/size.ts'
 import { compareIntentionPrecedence } from '../intentions/view.ts'
 import type { IntentionRule } from './types.ts'
 
@@ -15,7 +17,10 @@ export const MIGRATION_ALIAS_DESCRIPTION = 'Alias during the migration to qualif
 /** The sidecars of a service share its list of intentions. */
 const built = new ObjectIdentityMemo<Map<string, readonly IntentionRule[]>>()
 
-/** Builds the rules for the callers in a trust domain. It omits intentions with a peer: see intentionsOfPeer(). */
+/**
+ * Builds the rules for the callers in a trust domain. It omits intentions with a peer: see intentionsOfPeer().
+ * Intentions that are too large to enforce deny every caller.
+ */
 export function buildIntentionRules(trustDomain: string, intentions: readonly Intention[]): readonly IntentionRule[] {
   const byDomain = built.get([intentions], () => new Map())
   const rules = byDomain.get(trustDomain) ?? rulesOf(trustDomain, intentions)
@@ -23,15 +28,32 @@ export function buildIntentionRules(trustDomain: string, intentions: readonly In
   return rules
 }
 
+const DENY_ALL = Intention.of({ SourceName: '*', Action: 'deny', Precedence: intentionPrecedence('*', 'destination') })
+/** The limit because of which a list of rules denies every caller. */
+const exceededLimits = new WeakMap<readonly IntentionRule[], string>()
+
+/** Describes, for a config's `Unsupported`, why a service's rules from buildIntentionRules() deny every caller. */
+export const describeOversizedRules = (service: string, lists: readonly (readonly IntentionRule[])[]): string[] =>
+  [...new Set(lists.flatMap((rules) => exceededLimits.get(rules) ?? []))].map(
+    (limit) => `service "${service}": intentions with ${limit}, so its callers are denied`,
+  )
+
 function rulesOf(trustDomain: string, intentions: readonly Intention[]): readonly IntentionRule[] {
-  return [...intentions].sort(compareIntentionPrecedence).flatMap((intention) => {
-    const { SourceName: Source, SourceDatacenter, SourcePeer, Precedence } = intention
-    if (SourcePeer !== '') return []
+  const sorted = intentions.filter(({ SourcePeer }) => SourcePeer === '').sort(compareIntentionPrecedence)
+  const { lists, size } = sharePermissions(sorted)
+  const [exceeded] = findExceededLimits(size, ENFORCED_MULTIPLE)
+  if (exceeded !== undefined) {
+    const closed = rulesOf(trustDomain, [DENY_ALL])
+    exceededLimits.set(closed, exceeded)
+    return closed
+  }
+  return sorted.map((intention, index) => {
+    const { SourceName: Source, SourceDatacenter, Precedence } = intention
     const Principal = principal(trustDomain, intention)
-    const Permissions = permissionsOf(intention)
+    const { Permissions, JWT } = lists[index]!
     const Action = Permissions.length > 0 ? '' : intention.Action
     const alias = intention.Description === MIGRATION_ALIAS_DESCRIPTION ? { IsAlias: true } : {}
-    return [{ Source, SourceDatacenter, Precedence, Principal, Action, JWT: intention.JWT, Permissions, ...alias }]
+    return { Source, SourceDatacenter, Precedence, Principal, Action, JWT, Permissions, ...alias }
   })
 }
 
@@ -62,15 +84,3 @@ function principal(trustDomain: string, { SourceName, SourceDatacenter }: Intent
 
 /** Escapes a name first for a URI and then for a regex. */
 const escaped = (name: string) => escapeRegex(encodeURIComponent(name))
-
-/**
- * Returns an intention's L7 permissions. The intention's JWT requirement is copied into each allow permission that has
- * no JWT requirement of its own. As a result, even a proxy that reads only the permissions never allows a request
- * without a JWT.
- */
-function permissionsOf({ Permissions, Action, JWT }: Intention): IntentionPermission[] {
-  const own = (Permissions ?? []).filter((permission) => permission !== null)
-  if (JWT === null) return own
-  if (own.length === 0 && Action === 'allow') return [{ Action, HTTP: null, JWT }]
-  return own.map((each) => (each.Action === 'allow' && each.JWT === null ? { ...each, JWT } : each))
-}

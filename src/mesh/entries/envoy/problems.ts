@@ -7,6 +7,7 @@
  */
 
 import type { ConfigEntry } from '#codec'
+import { findIntentionSizeProblems } from '../../intentions/size.ts'
 import { findUnenforceableProtections } from '../unenforceable.ts'
 import {
   findApiGatewayProblems,
@@ -31,6 +32,7 @@ import { EntryValidationContext } from './values.ts'
  * message gives the field and the reason.
  */
 export function* findConfigEntryForEnvoyProblems(entry: ConfigEntry, datacenter: string): Iterable<string> {
+  yield* findIntentionSizeProblems(entry)
   yield* findInvalidValues(entry, datacenter)
   yield* findUnenforceableProtections(entry)
 }

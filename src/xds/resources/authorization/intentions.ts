@@ -4,13 +4,21 @@
  * An RBAC filter has one action for all of its policies, so the policies list only the exceptions to the default: the
  * source services to deny under default allow, and those to allow under default deny. Each intention excludes the
  * sources that a more specific intention covers, and each permission excludes the requests that an earlier permission
- * matches.
+ * matches (first-match.ts).
  */
-import { escapeRegex, foldCase, intentionPatternCovers, intentionWildcardRank, isWildcardName } from '#base'
+import {
+  escapeRegex,
+  foldCase,
+  intentionPatternCovers,
+  intentionWildcardRank,
+  isWildcardName,
+  matchingIntentionPatterns,
+} from '#base'
 import type { IntentionPermission, JwtProvider, JwtRequirement } from '#codec'
-import { type IntentionRule, isL7Protocol, type PublicListener } from '#mesh'
+import { countConditions, type IntentionRule, isL7Protocol, type PublicListener } from '#mesh'
 import { type Message, packAny } from '../../messages.ts'
 import type { Filter, HttpFilter } from '../kinds.ts'
+import { firstMatchAlternatives, type MatchStep } from './first-match.ts'
 import { jwtConditionsByProvider } from './json-web-tokens.ts'
 import {
   allOfPermissions,
@@ -63,9 +71,9 @@ function accessRules(access: RbacInputs, requests: L7Handling): Rules {
   const { Rules: rules, DefaultAllow, JwtProviders } = access
   const whole: Principal[] = []
   const policies: Record<string, Message<'envoy.config.rbac.v3.Policy'>> = {}
-  for (const [index, rule] of rules.entries()) {
-    const callers = callersOf(rule, rules)
-    if (!callers) continue
+  for (const { index, rule, callers } of requests === 'judged here'
+    ? withSharedPermissions(callersOf(rules))
+    : callersOf(rules)) {
     if (rule.Permissions.length === 0) {
       if (rule.Action === (DefaultAllow ? 'deny' : 'allow')) whole.push(callers)
     } else if (requests !== 'judged here') {
@@ -124,48 +132,80 @@ const includes = (rule: IntentionRule, other: IntentionRule): boolean =>
   intentionPatternCovers(rule.Source, other.Source) &&
   (rule.SourceDatacenter === '' || rule.SourceDatacenter === other.SourceDatacenter)
 
-/** Whether any source service matches both rules. */
-const overlaps = (a: IntentionRule, b: IntentionRule): boolean =>
-  (intentionPatternCovers(a.Source, b.Source) || intentionPatternCovers(b.Source, a.Source)) &&
-  (a.SourceDatacenter === '' || b.SourceDatacenter === '' || a.SourceDatacenter === b.SourceDatacenter)
-
-/**
- * Returns the RBAC principal for the source services that a rule matches, excluding those that a higher-precedence rule
- * matches. Undefined if none remain.
- */
-function callersOf(rule: IntentionRule, rules: readonly IntentionRule[]): Principal | undefined {
-  const before = rules.filter((other) => isBefore(other, rule) && overlaps(other, rule))
-  if (before.some((other) => includes(other, rule))) return undefined
-  if (before.length === 0) return identity(rule)
-  return { and_ids: { ids: [identity(rule), ...before.map((each) => ({ not_id: identity(each) }))] } }
+/** A rule, its position, and the source services for which it decides. */
+interface DecidingRule {
+  readonly index: number
+  readonly rule: IntentionRule
+  readonly callers: Principal
 }
 
 /**
- * Returns the RBAC permissions for the requests whose result (allow or deny) differs from the default policy. The first
- * matching intention permission wins, so requests that match an earlier permission with the opposite result are
- * excluded.
+ * Returns each rule with the RBAC principal for the source services that it matches, excluding those that a
+ * higher-precedence rule matches. Omits the rules for which none remain.
  */
+function callersOf(rules: readonly IntentionRule[]): DecidingRule[] {
+  const all = rules.map((rule, index) => ({
+    rule,
+    index,
+    principal: identity(rule),
+    patterns: matchingIntentionPatterns(rule.Source),
+  }))
+  const bySource = Map.groupBy(all, ({ patterns }) => patterns[0])
+  const byWildcard = Map.groupBy(
+    all.flatMap((covered) => covered.patterns.slice(1).map((wildcard) => ({ wildcard, covered }))),
+    ({ wildcard }) => wildcard,
+  )
+  return all.flatMap(({ rule, index, principal, patterns }) => {
+    const wider = patterns.flatMap((pattern) => bySource.get(pattern) ?? [])
+    const narrower = byWildcard.get(patterns[0]!)?.map(({ covered }) => covered) ?? []
+    const before = [...wider, ...narrower]
+      .filter((other) => sharesDatacenter(other.rule, rule) && isBefore(other.rule, rule))
+      .sort((a, b) => a.index - b.index)
+    if (before.some((other) => includes(other.rule, rule))) return []
+    return { index, rule, callers: allIds([principal, ...before.map((other) => ({ not_id: other.principal }))]) }
+  })
+}
+
+const sharesDatacenter = (a: IntentionRule, b: IntentionRule): boolean =>
+  a.SourceDatacenter === '' || b.SourceDatacenter === '' || a.SourceDatacenter === b.SourceDatacenter
+
+/** Up to this many repeated conditions, each source has its own policy, as in Consul. A change of form drains chains. */
+const MAX_REPEATED_CONDITIONS = 2_048
+
+/** Merges the rules that have the same permissions, if repeating those for each source would cost too much. */
+function withSharedPermissions(deciding: readonly DecidingRule[]): readonly DecidingRule[] {
+  const groups = [
+    ...Map.groupBy(deciding, ({ rule }) => (rule.Permissions.length > 0 ? rule.Permissions : rule)).values(),
+  ]
+  const repeated = groups.reduce(
+    (sum, [first, ...others]) => sum + others.length * countConditions(first!.rule.Permissions, first!.rule.JWT),
+    0,
+  )
+  if (repeated <= MAX_REPEATED_CONDITIONS) return deciding
+  return groups.map((group) => ({ ...group[0]!, callers: anyId(group.map(({ callers }) => callers)) }))
+}
+
+/** Returns the RBAC permissions for the requests whose result (allow or deny) differs from the default policy. */
 function permissionsOf(
   rule: IntentionRule,
   { DefaultAllow, JwtProviders, Normalization }: RbacInputs,
 ): RbacPermission[] {
   const isNormalized = !Normalization?.InsecureDisablePathNormalization
-  const listed: RbacPermission[] = []
-  const excluded: RbacPermission[] = []
-  for (const permission of rule.Permissions) {
+  const steps = rule.Permissions.map((permission): MatchStep => {
     const matching = (grants: boolean) => toRbacPermission(permission.HTTP, grants, isNormalized)
     const isAllow = permission.Action === 'allow'
     const tokens = isAllow ? requirementsOf(rule, permission).map((each) => tokenPermission(each, JwtProviders)) : []
-    if (tokens.length > 0) {
-      // For a request without a valid JWT, the permission acts as a deny. Like any deny, the permission then matches an
-      // ambiguous request if at least one interpretation of the request matches.
-      // With the JWT, it is an ordinary allow, so that a later permission can admit `/a/` after one for `/a`.
-      const denied = [matching(false), { not_rule: allOfPermissions(tokens) }]
-      listed.push(allOfPermissions(DefaultAllow ? [...denied, ...excluded] : [matching(true), ...excluded, ...tokens]))
-      excluded.unshift({ not_rule: DefaultAllow ? matching(true) : allOfPermissions(denied) })
-    } else if (isAllow === DefaultAllow) excluded.unshift({ not_rule: matching(isAllow) })
-    else listed.push(allOfPermissions([matching(isAllow), ...excluded]))
-  }
+    if (tokens.length === 0)
+      return isAllow === DefaultAllow ? { excludes: matching(isAllow) } : { lists: [matching(isAllow)] }
+    // For a request without a valid JWT, the permission acts as a deny. Like any deny, the permission then matches an
+    // ambiguous request if at least one interpretation of the request matches.
+    // With the JWT, it is an ordinary allow, so that a later permission can admit `/a/` after one for `/a`.
+    const denied = [matching(false), { not_rule: allOfPermissions(tokens) }]
+    return DefaultAllow
+      ? { lists: denied, excludes: matching(true) }
+      : { lists: [matching(true)], requires: tokens, excludes: allOfPermissions(denied) }
+  })
+  const listed = firstMatchAlternatives(steps)
   if (!hasHttpConditions(rule)) return listed
   return DefaultAllow
     ? [...listed, MALFORMED_PATH_MATCHER]
@@ -182,6 +222,7 @@ const NOTHING = { not_rule: { any: true } } satisfies RbacPermission
 const NOBODY = { not_id: { any: true } } satisfies Principal
 
 const allIds = (ids: readonly Principal[]): Principal => (ids.length === 1 ? ids[0]! : { and_ids: { ids } })
+const anyId = (ids: readonly Principal[]): Principal => (ids.length === 1 ? ids[0]! : { or_ids: { ids } })
 
 function tokenPermission(requirement: JwtRequirement, providers: readonly JwtProvider[]): RbacPermission {
   const rules = jwtConditionsByProvider(requirement, providers).map((all) =>
@@ -200,7 +241,7 @@ function tokenPrincipal(
       const ids = jwtConditionsByProvider(requirement, providers).map((all) =>
         allIds(all.map((metadata) => ({ metadata }))),
       )
-      return ids.length === 0 ? NOBODY : ids.length === 1 ? ids[0]! : { or_ids: { ids } }
+      return ids.length === 0 ? NOBODY : anyId(ids)
     }),
   )
 }

@@ -27,6 +27,8 @@ type ValueMatcher = Message<'envoy.type.matcher.v3.ValueMatcher'>
 export const allOfPermissions = (rules: readonly RbacPermission[]): RbacPermission =>
   rules.length === 1 ? rules[0]! : { and_rules: { rules } }
 const anyRule = (rules: readonly RbacPermission[]): RbacPermission => ({ or_rules: { rules } })
+export const anyOfPermissions = (rules: readonly RbacPermission[]): RbacPermission =>
+  rules.length === 1 ? rules[0]! : anyRule(rules)
 const not = (not_rule: RbacPermission): RbacPermission => ({ not_rule })
 
 const reading = (keys: readonly string[], value: ValueMatcher): RbacPermission => ({
@@ -63,11 +65,10 @@ export function toRbacPermission(http: HttpPermission | null, grants: boolean, i
 export const toPathMatchers = (alternatives: readonly StringMatchCondition[]) =>
   alternatives.map(resolveTextMatch).map((text) => (text ? toStringMatcher(text) : {}))
 
-const oneOf = (rules: readonly RbacPermission[]): RbacPermission => (rules.length === 1 ? rules[0]! : anyRule(rules))
 const isSentAs = (alternatives: readonly StringMatchCondition[]) =>
-  oneOf(toPathMatchers(alternatives).map((path) => ({ url_path: { path } })))
+  anyOfPermissions(toPathMatchers(alternatives).map((path) => ({ url_path: { path } })))
 const readsAs = (key: string, alternatives: readonly StringMatchCondition[]) =>
-  oneOf(toPathMatchers(alternatives).map((string_match) => reading([key], { string_match })))
+  anyOfPermissions(toPathMatchers(alternatives).map((string_match) => reading([key], { string_match })))
 
 function pathRules(http: HttpPermission, grants: boolean, isNormalized: boolean): RbacPermission[] {
   const conditions = buildPathMatchers(http, grants)

@@ -45,6 +45,8 @@ export class Grants {
   readonly #table: IntentionDecisionTable
   readonly #defaultAllow: boolean
   readonly #isL7: boolean
+  /** Rules with equal permissions share their array. */
+  readonly #byPermissions = new Map<IntentionRule['Permissions'], readonly Clause[]>()
   readonly #byRule = new Map<IntentionRule | undefined, Grant | null>()
   readonly isAudited: boolean
   /** Whether the intentions list a caller under two names, for a name migration. */
@@ -91,7 +93,11 @@ export class Grants {
     const byDefault = this.#defaultAllow ? [EVERYTHING] : []
     if (!rule) return byDefault
     if (rule.Permissions.length === 0) return rule.Action === 'allow' ? [EVERYTHING] : []
-    return this.#isL7 ? [...rule.Permissions.flatMap((each) => clausesOf(rule, each)), ...byDefault] : []
+    if (!this.#isL7) return []
+    return this.#byPermissions.getOrInsertComputed(rule.Permissions, (permissions) => [
+      ...permissions.flatMap((each) => clausesOf(rule, each)),
+      ...byDefault,
+    ])
   }
 }
 
@@ -119,9 +125,15 @@ const includes = ([, path, methods, conditions]: Clause, [, subpath, fewer, more
   (methods.length === 0 || (fewer.length > 0 && fewer.every((each) => methods.includes(each)))) &&
   conditions.every((each) => more.includes(each))
 
+/** The callers with equal permissions, and the pods of a service, compare the same lists. */
+const comparisons = new ObjectIdentityMemo<boolean>()
+
 /** Whether `now` certainly allows every request that `before` allowed. */
-export function coversGrant([, now]: Grant, [, before]: Grant): boolean {
-  if (now[0] === EVERYTHING || JSON.stringify(now) === JSON.stringify(before)) return true
+export const coversGrant = ([, now]: Grant, [, before]: Grant): boolean =>
+  now[0] === EVERYTHING || now === before || comparisons.get([now, before], () => coversClauses(now, before))
+
+function coversClauses(now: readonly Clause[], before: readonly Clause[]): boolean {
+  if (JSON.stringify(now) === JSON.stringify(before)) return true
   /** For each new clause, the position of the old clause from which on its requests were already decided. */
   const decidedAt = now.map((clause) => before.findIndex((old) => includes(old, clause)))
   return before.every((old, position) => {
