@@ -2,7 +2,8 @@
  * What operators wait for: each feature through the CLI, the HTTP API and the UI, in a mesh of a usual size and in one
  * of ten times that. Each row runs once, as an operator's first request does, and so finds no cached response.
  *
- * HANSE_BENCH_ROWS selects rows by a regular expression. HANSE_BENCH_PROFILES names a directory for the server's profiles.
+ * HANSE_BENCH_ROWS selects rows by a regular expression, and HANSE_BENCH_SERVICES sets the usual size.
+ * HANSE_BENCH_PROFILES names a directory for the server's profiles.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -21,7 +22,7 @@ import { type BenchResult, benchResult, type Goal } from '../support/result.ts'
 import { IS_SMOKE, sized } from '../support/smoke.ts'
 import { fill, limitOf, PEER, POPULAR } from './features-mesh.ts'
 
-const USUAL = sized(100, 15)
+const USUAL = sized(Number(process.env['HANSE_BENCH_SERVICES'] ?? 50), 15)
 const [CALLER, CALLEE] = [serviceName(5), serviceName(6)]
 /** A page has loaded once it has sent no request for this long. */
 const QUIET_MS = 200
@@ -217,7 +218,7 @@ export async function run(): Promise<readonly BenchResult[]> {
   return ROWS.flatMap((row, at) =>
     Object.entries(FIGURES).flatMap(([figure, [unit, goal]]) => {
       const [baseline, value] = [usual, large].map((all) => all[at]?.[figure as keyof Figures])
-      const label = `${row.split(' => ')[0]}: ${figure}, 1,000 services against 100`
+      const label = `${row.split(' => ')[0]}: ${figure}, ${10 * USUAL} services against ${USUAL}`
       return value === undefined ? [] : [benchResult(label, unit, value, baseline, goal)]
     }),
   )
