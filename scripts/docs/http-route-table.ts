@@ -108,7 +108,7 @@ export const ROUTE_SECTIONS: Readonly<Record<string, Readonly<Record<string, Rou
       `mesh:write, and ${ENTRY_WRITE}`,
     ],
     'GET /v1/effective-config/': [
-      'Lists the entries that this datacenter applies, each with its origin, digest and problems.',
+      "Lists this datacenter's effective entries, with origin, digest and problems. `?own` omits the federation's.",
       'service:read, intention:read, mesh:read or none, [by kind](custom-resources.md)',
       'index',
     ],
