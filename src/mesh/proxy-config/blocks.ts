@@ -15,7 +15,7 @@ import type { InboundPeer, IntentionRule, SidecarConfig } from './types.ts'
 const ruleLists = new ObjectIdentityMemo<Map<string, readonly IntentionRule[]>>()
 const sidecarServices = new ObjectIdentityMemo<SidecarConfig['Services']>()
 
-/** Returns the config unchanged if no block applies to it. */
+/** Returns the same object only if no block applies to it. A block wakes only the proxies for which it returns another. */
 export function withBlocks(config: ProxyConfig, all: readonly IntentionBlock[]): ProxyConfig {
   if (all.length === 0) return config
   const blocked = <T extends { readonly Rules: readonly IntentionRule[] }>(
