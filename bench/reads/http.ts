@@ -3,11 +3,15 @@
  * 5,000 blocking queries on one service with one change. The catalog has 1,000 nodes, 5,500 instances and 200 services.
  *
  * Baseline: plain node:http in the same process, sending the same headers and body. Hanse and the baseline are loaded
- * alternately, three times each, and the medians are compared.
+ * alternately, three times each, and the medians are compared. whole-servers.ts has further rows.
+ *
+ * As a program, this file prints only the named rows, and records nothing: `scripts/node.sh bench/reads/http.ts fill`.
  */
 import { request } from 'node:http'
 import { Child, median } from '../support/child.ts'
 import { type Connection, load, open } from '../support/http-load.ts'
+import { useReleaseBuild } from '../support/release.ts'
+import { asText } from '../support/report.ts'
 import { type BenchResult, benchResult } from '../support/result.ts'
 import { sized } from '../support/smoke.ts'
 
@@ -17,6 +21,7 @@ const RUN_MS = sized(700, 100)
 const ROUNDS = sized(3, 2)
 const WATCHERS = sized(5000, 200)
 const WATCHED = 'service-001'
+const ONE_PROCESS_ROWS = ['reads', 'wake'] as const
 
 const QUESTIONS = [
   { name: 'health/service, 25 instances', path: '/v1/health/service/service-100', ratioAtMost: 0.8 },
@@ -128,15 +133,34 @@ async function watchers(child: Child, api: number, which: string, ratioAtMost: n
   ]
 }
 
-export async function run(): Promise<BenchResult[]> {
+async function inOneProcess(selected: ReadonlySet<string>): Promise<BenchResult[]> {
   const child = await Child.start()
   try {
     const results: BenchResult[] = []
-    for (const each of QUESTIONS) results.push(await question(child, each))
-    results.push(...(await watchers(child, child.ports.api, '', 1.5)))
-    results.push(...(await watchers(child, child.ports.guarded, ', with access control', 1.8)))
+    if (selected.has('reads')) for (const each of QUESTIONS) results.push(await question(child, each))
+    if (selected.has('wake')) {
+      results.push(...(await watchers(child, child.ports.api, '', 1.5)))
+      results.push(...(await watchers(child, child.ports.guarded, ', with access control', 1.8)))
+    }
     return results
   } finally {
     await child.stop()
   }
+}
+
+export async function run(names: readonly string[] = []): Promise<BenchResult[]> {
+  // Imported late, because it reads HANSE_PROGRAM on load.
+  const { WHOLE_SERVER_ROWS, wholeServers } = await import('./whole-servers.ts')
+  const all = [...ONE_PROCESS_ROWS, ...WHOLE_SERVER_ROWS]
+  const selected = new Set(names.length === 0 ? all : names)
+  if (!selected.isSubsetOf(new Set(all))) throw new Error(`unknown rows; available: ${all.join(', ')}`)
+  return [
+    ...(ONE_PROCESS_ROWS.some((name) => selected.has(name)) ? await inOneProcess(selected) : []),
+    ...(WHOLE_SERVER_ROWS.some((name) => selected.has(name)) ? await wholeServers(selected) : []),
+  ]
+}
+
+if (import.meta.main) {
+  await useReleaseBuild()
+  process.stdout.write(asText(await run(process.argv.slice(2))))
 }
