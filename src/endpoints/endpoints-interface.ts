@@ -84,6 +84,8 @@ export interface Endpoints {
    * @throws HanseError ACL_NOT_FOUND
    */
   permissionsOf(token: string, remoteAddress?: string): AclPermissions | Promise<AclPermissions>
+  /** Whether `permissionsOf()` would return equal permissions now. False if that takes a lookup, or fails. */
+  hasPermissions(token: string, permissions: AclPermissions): boolean
   /** Like `permissionsOf()`, but never from an outdated cache while the store responds. */
   latestPermissionsOf(token: string, remoteAddress?: string): Promise<AclPermissions>
   /**

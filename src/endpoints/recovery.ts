@@ -5,7 +5,7 @@
  * A recovery token from a configuration file also authorizes choosing the primary that the datacenter replicates from
  * (api/routes/federation.ts).
  */
-import { createHash, timingSafeEqual } from 'node:crypto'
+import { hash, timingSafeEqual } from 'node:crypto'
 import { compileAuthorizer, type PolicyRules } from '#acl'
 import type { AclSettingsAndTokens } from './acl-settings.ts'
 import { AclPermissions } from './permissions.ts'
@@ -21,8 +21,7 @@ export function recoveryTokenPermissions(
   among: 'tokens' | 'ofFiles' = 'tokens',
 ): AclPermissions | undefined {
   const { node = '', [among]: tokens = [] } = acl.enabled && secret !== '' ? (acl.recovery?.() ?? {}) : {}
-  const presented = digest(secret)
-  if (!tokens.some((token) => token !== '' && timingSafeEqual(digest(token), presented))) return undefined
+  if (!tokens.some((token) => token !== '' && timingSafeEqual(digest(token), digest(secret)))) return undefined
   const rules: PolicyRules = {
     scalars: new Map(),
     named: [
@@ -39,5 +38,5 @@ export function recoveryTokenPermissions(
 }
 
 function digest(text: string): Buffer {
-  return createHash('sha256').update(text).digest()
+  return hash('sha256', text, 'buffer')
 }

@@ -22,7 +22,7 @@ export type AclCheck = (permissions: AclPermissions, request: ApiRequest) => voi
 /** Resolves a request's permissions, accepting this agent's recovery token. @throws HanseError ACL_NOT_FOUND */
 export function resolveRequestPermissions(
   { endpoints }: RouteContext,
-  request: ApiRequest,
+  request: Pick<ApiRequest, 'token' | 'remoteAddress'>,
 ): AclPermissions | Promise<AclPermissions> {
   return (
     recoveryTokenPermissions(endpoints.acl, request.token) ??

@@ -39,6 +39,7 @@ import {
 } from './agent-acl.ts'
 import { setAuditTarget } from './agent-audit.ts'
 import { agentServiceFilterFields, agentServiceJson, healthCheckJson } from './agent-json.ts'
+import { createAgentListHandler } from './agent-list.ts'
 import { waitForServiceHashChange } from './agent-service-wait.ts'
 import type { RouteContext } from './read-route.ts'
 
@@ -108,7 +109,7 @@ function put(run: (rest: string, request: ApiRequest) => Promise<void>): RouteHa
 
 /** Filters records and sorts them by ID, to match the sorted map keys in Go's JSON output. */
 function byId<T>(
-  request: ApiRequest,
+  request: Pick<ApiRequest, 'query'>,
   items: readonly T[],
   idOf: (item: T) => string,
   fields: FilterFields,
@@ -119,32 +120,34 @@ function byId<T>(
 }
 
 function servicesHandler(context: RouteContext, agent: AgentBackend): RouteHandler {
-  return uncachedHandler(async (request) => {
-    const permissions = await resolveRequestPermissions(context, request)
-    const all = agent.local.services()
-    const seen = all.filter(({ Service }) => permissions.allows.serviceRead(Service))
-    const records = seen.map((service) => ({ ...service, Datacenter: agent.datacenter }))
-    const found = byId(request, records, ({ ID }) => ID, agentServiceFilterFields)
-    const shown = found.map(([id, service]) => [id, agentServiceJson(service, agent.datacenter)])
-    return jsonResponse(
-      Object.fromEntries(shown),
-      request.pretty,
-      aclFilteredHeaders(permissions, all.length, seen.length),
-    )
+  return createAgentListHandler(context, {
+    records: () => agent.local.services(),
+    render: (all, permissions, request) => {
+      const seen = all.filter(({ Service }) => permissions.allows.serviceRead(Service))
+      const records = seen.map((service) => ({ ...service, Datacenter: agent.datacenter }))
+      const found = byId(request, records, ({ ID }) => ID, agentServiceFilterFields)
+      const shown = found.map(([id, service]) => [id, agentServiceJson(service, agent.datacenter)])
+      return jsonResponse(
+        Object.fromEntries(shown),
+        request.pretty,
+        aclFilteredHeaders(permissions, all.length, seen.length),
+      )
+    },
   })
 }
 
 function checksHandler(context: RouteContext, agent: AgentBackend): RouteHandler {
-  return uncachedHandler(async (request) => {
-    const permissions = await resolveRequestPermissions(context, request)
-    const { allows } = permissions
-    const all = agent.local.checks()
-    const seen = all.filter(({ ServiceName }) =>
-      ServiceName === '' ? allows.nodeRead(agent.nodeName) : allows.serviceRead(ServiceName),
-    )
-    const found = byId(request, seen, ({ CheckID }) => CheckID, healthCheckFilterFields)
-    const shown = Object.fromEntries(found.map(([id, check]) => [id, HealthCheck.toJson(check)]))
-    return jsonResponse(shown, request.pretty, aclFilteredHeaders(permissions, all.length, seen.length))
+  return createAgentListHandler(context, {
+    records: () => agent.local.checks(),
+    render: (all, permissions, request) => {
+      const { allows } = permissions
+      const seen = all.filter(({ ServiceName }) =>
+        ServiceName === '' ? allows.nodeRead(agent.nodeName) : allows.serviceRead(ServiceName),
+      )
+      const found = byId(request, seen, ({ CheckID }) => CheckID, healthCheckFilterFields)
+      const shown = Object.fromEntries(found.map(([id, check]) => [id, HealthCheck.toJson(check)]))
+      return jsonResponse(shown, request.pretty, aclFilteredHeaders(permissions, all.length, seen.length))
+    },
   })
 }
 

@@ -172,6 +172,10 @@ export class ForwardingEndpoints implements Endpoints {
     return this.#awaitedSettings()?.then(resolve) ?? resolve()
   }
 
+  hasPermissions(token: string, permissions: AclPermissions): boolean {
+    return this.#awaitedSettings() === undefined && this.#tokens.current(token)?.key === permissions.key
+  }
+
   async latestPermissionsOf(token: string, remoteAddress?: string): Promise<AclPermissions> {
     await this.#awaitedSettings()
     return this.#tokens.resolveAgain(token, remoteAddress)
