@@ -113,8 +113,7 @@ export function unfilteredQueryCacheKey(operation: KeyedOperation, args: object)
 }
 
 function valuesOf(fields: readonly string[], args: object): unknown[] {
-  const record: Readonly<Record<string, unknown>> = { ...args }
-  return fields.map((field) => record[field])
+  return fields.map((field) => Reflect.get(args, field))
 }
 
 /**

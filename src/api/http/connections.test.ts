@@ -120,6 +120,26 @@ test('a connection beyond http_max_conns_per_client gets a 429 for its request a
   )
 })
 
+test('a first request from the request cache counts against the limit, and ends the timeout for headers', async (context) => {
+  const clock = new ManualClock()
+  let asked: HttpServer | undefined
+  const { dial, refused } = await serve(context, { clock, maxConnectionsPerClient: 2 }, open, async (server) => {
+    asked = server
+  })
+  const ask = (socket: Socket) => {
+    socket.write(get('/v1/catalog/nodes'))
+    return until(socket, /\]|429/)
+  }
+  const [first, second] = [dial(), dial()]
+  for (let times = 0; times < CACHE_ADMISSION_THRESHOLD; times++) await ask(first)
+  assert.match(await ask(second), /200 OK/)
+  assert.equal(asked?.cachedResponseCount, 1)
+  assert.match(await ask(dial()), /^HTTP\/1.1 429 .*Connection: close/s)
+  clock.advance(15_000)
+  for (const socket of [first, second]) assert.match(await ask(socket), /200 OK/)
+  assert.equal(refused('no handshake in time'), 0)
+})
+
 test('pipelined requests are served in order, up to the limit', async (context) => {
   const { dial, refused } = await serve(context, { limits: { pipelined: 10 } })
   const patient = dial()

@@ -89,6 +89,12 @@ export class ConnectionLimiter {
     if (socket.remoteAddress !== undefined) this.#pending.add(socket)
   }
 
+  /** Whether the client of a new connection is below the per-client limit. */
+  hasRoomFor(socket: Socket): boolean {
+    const { perClient } = this.#options
+    return perClient <= 0 || (this.#open.get(clientNetworkKey(socket.remoteAddress ?? '')) ?? 0) < perClient
+  }
+
   /**
    * Enforces the per-client connection limit when a request arrives.
    * @returns the error response if the client has too many connections
@@ -96,15 +102,13 @@ export class ConnectionLimiter {
   onRequest(socket: Socket): ApiResponse | undefined {
     // A connection is counted against the per-client limit on its first request. Skip the check for later requests.
     if (this.#pending.count === 0 || !this.#pending.markEstablished(socket)) return undefined
-    const client = clientNetworkKey(socket.remoteAddress ?? '')
-    const open = this.#open.get(client) ?? 0
-    const { perClient } = this.#options
-    if (perClient > 0 && open >= perClient) {
+    if (!this.hasRoomFor(socket)) {
       this.recordRejection(socket, 'too many connections of this client')
       return TOO_MANY_CONNECTIONS_RESPONSE
     }
-    this.#open.set(client, open + 1)
-    socket.once('close', () => {
+    const client = clientNetworkKey(socket.remoteAddress ?? '')
+    this.#open.set(client, (this.#open.get(client) ?? 0) + 1)
+    socket.on('close', () => {
       const left = (this.#open.get(client) ?? 1) - 1
       if (left === 0) this.#open.delete(client)
       else this.#open.set(client, left)

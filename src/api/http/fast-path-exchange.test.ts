@@ -82,7 +82,7 @@ async function serve(context: TestContext, options: Partial<HttpServerOptions> =
   return { server, port, waiting, next }
 }
 
-/** Opens a connection and completes its first request, so that later requests bypass node:http. */
+/** Opens a connection that node:http knows, because only the slow path responds to an unknown path. */
 async function opened(context: TestContext, port: number) {
   const client = await open(port)
   context.after(() => client.socket.destroy())
@@ -116,9 +116,11 @@ test('every response has the same bytes that node:http writes', async (context) 
   for (degraded of [undefined, 'alone']) {
     for (const request of requests) {
       const first = await open(port)
-      const long = await first.ask(request)
+      // node:http skips an empty line, which the fast path does not accept.
+      const long = await first.ask(`\r\n${request}`)
       first.socket.destroy()
-      const client = await opened(context, port)
+      const client = await open(port)
+      context.after(() => client.socket.destroy())
       const before = reads.count
       for (let times = 0; times < CACHE_ADMISSION_THRESHOLD; times++) {
         const short = await client.ask(request)
@@ -280,8 +282,13 @@ test('a closing server responds to a deferred write, and does not wait for a dis
 test('a client that closes or resets the connection before the response aborts its request', async (context) => {
   const { port, next } = await serve(context)
   for (const leave of [(socket: Socket) => socket.end(), (socket: Socket) => socket.resetAndDestroy()]) {
-    for (const asksMore of [false, true]) {
-      const client = await opened(context, port)
+    for (const [asksMore, isFirst] of [
+      [false, false],
+      [true, false],
+      [false, true],
+      [true, true],
+    ]) {
+      const client = await (isFirst ? open(port) : opened(context, port))
       client.socket.write(get('/wait/a'))
       const { request, answer } = await next()
       const { signal } = request
@@ -322,6 +329,82 @@ test('the keep-alive timeout spares a connection that awaits a response, and clo
   assert.equal((await client.next()).body, 'late')
   reads.socket?.emit('timeout')
   await once(client.socket, 'close')
+})
+
+/** Opens a connection that has sent nothing, and returns the server's socket with it. */
+async function accepted(context: TestContext, port: number) {
+  const theirs = Promise.withResolvers<Socket>()
+  const onAccept = (message: unknown) => theirs.resolve((message as { socket: Socket }).socket)
+  subscribe('net.server.socket', onAccept)
+  const client = await open(port)
+  context.after(() => client.socket.destroy())
+  const socket = await theirs.promise
+  unsubscribe('net.server.socket', onAccept)
+  return { ...client, theirs: socket }
+}
+
+test('a connection that node:http never gets has the same keep-alive timeout', async (context) => {
+  const reads = watchReads(context)
+  const { port, next } = await serve(context)
+  const client = await accepted(context, port)
+  client.socket.write(get('/wait/a'))
+  const { answer } = await next()
+  client.theirs.emit('timeout')
+  answer(textResponse(200, 'late'))
+  assert.equal((await client.next()).body, 'late')
+  assert.equal(reads.count, 0)
+  await opened(context, port)
+  assert.equal(client.theirs.timeout, reads.socket?.timeout)
+  client.theirs.emit('timeout')
+  await once(client.socket, 'close')
+})
+
+test("the fast path's keep-alive timeout does not cut off a later request on the slow path", async (context) => {
+  const reads = watchReads(context)
+  const { port, next } = await serve(context)
+  const client = await accepted(context, port)
+  await client.ask(put('/echo', 'x'))
+  client.socket.write(get('/wait/a', 'TE: trailers\r\n'))
+  const { answer } = await next()
+  assert.deepEqual([reads.count, client.theirs.timeout], [1, 0])
+  answer(textResponse(200, 'slow'))
+  assert.equal((await client.next()).body, 'slow')
+  assert.equal((await client.ask(put('/echo', 'fast'))).body, 'fast')
+  assert.equal(reads.count, 1)
+  assert.ok(client.theirs.timeout)
+})
+
+test('a first request is served if the client half-closes with it, on either path, with and without TLS', async (context) => {
+  const { server, port } = await serve(context)
+  const ca = createCertificateAuthority()
+  const issued = createCertificate({ ca, commonName: 'localhost', dnsNames: ['localhost'], ipAddresses: [] })
+  const tls = { cert: issued.certPem, key: issued.keyPem, requestCert: false, rejectUnauthorized: false }
+  const secure = await server.listen({ host: '127.0.0.1', port: 0, tls })
+  for (const dial of [
+    () => connect(port, '127.0.0.1'),
+    () => connectTls({ host: '127.0.0.1', port: secure.port, servername: 'localhost', ca: ca.certPem }),
+  ]) {
+    for (const before of ['', '\r\n']) assert.match(await allOf(dial().end(before + put('/echo', 'only'))), /only$/)
+    assert.equal(await allOf(dial().end()), '')
+    assert.match(await allOf(dial().end('GET /large HT')), /^HTTP\/1.1 400 /)
+  }
+})
+
+test('a closing server closes the connections that node:http never got', async (context) => {
+  const { port, server, next } = await serve(context)
+  const [idle, silent, blocked] = [
+    await accepted(context, port),
+    await accepted(context, port),
+    await accepted(context, port),
+  ]
+  await idle.ask(put('/echo', 'x'))
+  blocked.socket.write(get('/wait/a'))
+  await next()
+  await server.close()
+  assert.deepEqual(
+    [idle, silent, blocked].map(({ theirs }) => theirs.destroyed),
+    [true, true, true],
+  )
 })
 
 test('a client that half-closes with unread responses is closed after the timeout', async (context) => {
@@ -394,6 +477,7 @@ test('a closing server does not truncate a response that is still being read, on
   const { port, server, next } = await serve(context)
   const first = await open(port)
   context.after(() => first.socket.destroy())
+  first.socket.write('\r\n')
   const later = await opened(context, port)
   const large = jsonResponse('x'.repeat(6_000_000), false)
   for (const { socket } of [first, later]) socket.write(put('/wait/a', 'x'))

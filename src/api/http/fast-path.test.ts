@@ -44,7 +44,10 @@ test('a response has the same bytes on the fast and the slow path, small or larg
   client.close()
   const { socket, ask } = await open(port)
   for (const request of [get('/v1/kv/small'), get('/v1/kv/large'), get('/v1/kv/large', 'Accept-Encoding: gzip\r\n')]) {
-    const long = await ask(request)
+    const slow = await open(port)
+    // node:http skips an empty line, which the fast path does not accept.
+    const long = await slow.ask(`\r\n${request}`)
+    slow.socket.destroy()
     for (let times = 0; times < CACHE_ADMISSION_THRESHOLD + 2; times++) {
       const short = await ask(request)
       assert.equal(short.head.replace(/Date: .*/, ''), long.head.replace(/Date: .*/, ''))

@@ -2,26 +2,31 @@
  * The HTTP fast path, which bypasses node:http. A request found in the request cache is served immediately, and a
  * simple request that arrived in a single socket read (fast-path-parser.ts) goes straight to its handler.
  *
- * Every other request, including any doubtful case, takes the slow path through node:http. Each connection's first
- * request also takes the slow path, because the slow path sets up the idle timeout and checks the per-client connection
- * limit.
+ * Every other request, including any doubtful case, takes the slow path through node:http. Setting node:http up costs
+ * as much as a request, so it gets a connection only when a request needs it.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import type { Clock, Random } from '#base'
 import { CacheAdmissionFilter, isCacheableRequest, RequestCache, requestCacheKey } from '#cache'
+import type { ConnectionLimiter } from './connections.ts'
 import { FastPathExchange, type FastPathExchangeOptions } from './fast-path-exchange.ts'
 import { parseFastPathRequest } from './fast-path-parser.ts'
+import { type NodeHttpListeners, takeNodeHttpListeners } from './node-http-listeners.ts'
+import { KEEP_ALIVE_TIMEOUT_MS } from './raw-response.ts'
 import type { CachedRequest } from './read-plan.ts'
 import { type InFlightRequestCounts, RequestQueue, WriteBatcher } from './request-queue.ts'
 
 const HEAD_END = '\r\n\r\n'
 const SPACE = 0x20
 const PUT_OR_POST_FIRST_BYTE = 0x50
+/** Like node:http, wait a second longer than announced, so that the client closes an idle connection first. */
+const IDLE_TIMEOUT_MS = KEEP_ALIVE_TIMEOUT_MS + 1_000
 
 export interface HttpFastPathOptions extends FastPathExchangeOptions {
   readonly clock: Clock
   readonly random: Random
+  readonly limiter: Pick<ConnectionLimiter, 'hasRoomFor' | 'onRequest'>
   /** Maximum size of a request head on the fast path. */
   readonly maxHeadBytes: number
   /** Writes the cached response if it is still valid. @returns false if the request must take the slow path */
@@ -63,13 +68,18 @@ export class HttpFastPath {
     this.#requests = new RequestCache(options.clock)
   }
 
-  /** Intercepts the data of a connection that node:http has just set up. */
-  attach(socket: Socket, onIdle?: ConnectionIdleCallback): void {
-    const [toParser, ...others] = socket.listeners('data') as ((chunk: Buffer) => void)[]
-    if (toParser === undefined || others.length > 0) return
+  /**
+   * Serves a new connection.
+   * @param startNodeHttp - sets node:http up for the connection
+   */
+  attach(socket: Socket, startNodeHttp: () => void, onIdle?: ConnectionIdleCallback): void {
+    const { limiter } = this.#options
     const connection = new Connection(this.#rebalance.time, onIdle)
     this.#connections.set(socket, connection)
-    socket.removeListener('data', toParser)
+    const served = (cached: CachedRequest | undefined) => {
+      if (!socket.timeout) socket.setTimeout(IDLE_TIMEOUT_MS)
+      onIdle?.(cached)
+    }
     const read = (chunk: Buffer) => {
       // Drop the bytes that are still queued for a closed connection, because node:http has already freed the
       // connection's parser.
@@ -78,24 +88,29 @@ export class HttpFastPath {
       const cached = bytes === '' ? undefined : this.#requests.get(bytes)
       const shouldClose =
         connection.mustClose || (connection.rebalanceRound < this.#rebalance.time && this.#shouldClose(connection))
-      // Backpressure: a client that does not read its responses takes the slow path, where node:http stops reading that
-      // client's requests.
-      if (!shouldClose && connection.isFree && !socket.writableNeedDrain) {
+      const { isNew } = connection
+      connection.isNew = false
+      // The slow path rejects a client's excess connection. It also applies backpressure: node:http stops reading the
+      // requests of a client that does not read its responses.
+      if (!shouldClose && connection.isFree && !socket.writableNeedDrain && (!isNew || limiter.hasRoomFor(socket))) {
         if (cached !== undefined && this.#options.answer(cached, socket)) {
+          if (isNew) limiter.onRequest(socket)
           this.#cacheHits++
-          onIdle?.(cached)
+          served(cached)
           return
         }
         const exchange = this.#handled(chunk, socket, cached)
         if (exchange !== undefined) {
+          if (isNew) limiter.onRequest(socket)
           if (bytes !== '' && exchange.known !== undefined) this.#cache(bytes, exchange.known)
-          queue.take(exchange, () => onIdle?.(cached))
+          queue.take(exchange, () => served(cached))
           return
         }
       }
+      connection.nodeHttp ??= takeNodeHttpListeners(socket, startNodeHttp)
       connection.begin(cached, shouldClose)
       this.#read = connection
-      toParser.call(socket, chunk)
+      connection.nodeHttp.data.call(socket, chunk)
       this.#read = undefined
       connection.passed(chunk)
       if (bytes !== '' && connection.answered !== undefined && connection.tookOne)
@@ -108,7 +123,27 @@ export class HttpFastPath {
       read,
       beginsWrite,
     })
-    suppressIdleTimeout(socket, () => queue.isPending || (onIdle !== undefined && connection.isFree))
+    socket.on('error', destroySocket)
+    socket.on('end', () => {
+      if (socket.destroyed) return
+      if (connection.nodeHttp) connection.nodeHttp.end.call(socket)
+      else socket.end()
+    })
+    socket.on('timeout', () => {
+      // node:http is unaware of a fast-path request. A worker thread that forwards a connection serves some of the
+      // requests, and so enforces the idle timeout itself.
+      if (queue.isPending || (onIdle !== undefined && connection.isFree)) return
+      if (connection.nodeHttp) connection.nodeHttp.timeout.call(socket)
+      else socket.destroy()
+    })
+    // The limiter exempts Unix sockets, so only node:http's headers timeout closes one that stays silent.
+    if (socket.remoteAddress === undefined) connection.nodeHttp = takeNodeHttpListeners(socket, startNodeHttp)
+  }
+
+  /** Whether the fast path has served all of a connection's requests so far, so that node:http cannot close it. */
+  servesAlone(socket: Socket): boolean {
+    const connection = this.#connections.get(socket)
+    return connection !== undefined && !connection.isNew && connection.nodeHttp === undefined
   }
 
   #cache(bytes: string, request: CachedRequest): void {
@@ -168,6 +203,10 @@ class Connection {
   /** The last rebalancing round in which this connection was a candidate for closing. */
   rebalanceRound: number
   mustClose = false
+  /** Undefined until a request takes the slow path. */
+  nodeHttp: NodeHttpListeners | undefined
+  /** Whether the connection has sent nothing yet. */
+  isNew = true
 
   constructor(rebalanceRound: number, onIdle: ConnectionIdleCallback | undefined) {
     this.rebalanceRound = rebalanceRound
@@ -181,7 +220,7 @@ class Connection {
 
   /** Whether the next bytes begin a request and all earlier requests have been served. */
   get isFree(): boolean {
-    return this.isAtStart && this.#response?.writableFinished === true
+    return this.nodeHttp === undefined || (this.isAtStart && this.#response?.writableFinished === true)
   }
 
   /** Whether the last chunk was exactly one complete request. */
@@ -238,17 +277,7 @@ class Connection {
   }
 }
 
-/**
- * Suppresses node:http's idle timeout while `isManagedElsewhere` returns true. There are two such cases:
- * - A fast-path request is in progress, which node:http is unaware of.
- * - A worker thread forwards the connection. The worker serves some of the requests and enforces the idle timeout
- *   itself.
- */
-function suppressIdleTimeout(socket: Socket, isManagedElsewhere: () => boolean): void {
-  const [onTimeout] = socket.listeners('timeout')
-  if (onTimeout === undefined) return
-  socket.removeListener('timeout', onTimeout as () => void)
-  socket.on('timeout', () => {
-    if (!isManagedElsewhere()) onTimeout.call(socket)
-  })
+/** An error in an established TLS session does not close the socket by itself. */
+function destroySocket(this: Socket): void {
+  this.destroy()
 }

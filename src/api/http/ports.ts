@@ -55,8 +55,13 @@ export interface HttpListenersOptions {
   readonly maxHeaderBytes: number
   readonly handshakeTimeoutMs?: number | undefined
   readonly onConnection: (socket: Socket) => void
-  /** Called for each HTTP/1.1 connection once requests can be read from it, after any TLS handshake. */
-  readonly onReadable: (socket: Socket, onAnswered?: ConnectionIdleCallback) => void
+  /**
+   * Called for each HTTP/1.1 connection once requests can be read from it, after any TLS handshake. node:http does not
+   * know the connection until `startNodeHttp` is called.
+   */
+  readonly onReadable: (socket: Socket, startNodeHttp: () => void, onAnswered?: ConnectionIdleCallback) => void
+  /** Whether a connection has sent requests, but none to node:http. */
+  readonly bypassesNodeHttp: (socket: Socket) => boolean
   readonly onRequest: RequestListener
   readonly serveHttp2: (socket: Socket) => Http2Connection
   /** In-flight requests on the fast path. */
@@ -85,9 +90,9 @@ export class HttpListeners {
   readonly #shared = new Set<SharedPort>()
   /** Connections that worker threads accepted and forward to this thread. */
   readonly #forwarded = new Map<Socket, ConnectionIdleCallback>()
-  /** Connections that are ready for requests. */
-  readonly #open = new Set<Socket>()
-  readonly #http2 = new Map<Socket, { readonly server: Server; readonly connection: Http2Connection }>()
+  /** Connections that are ready for requests, and their listeners. */
+  readonly #open = new Map<Socket, Server>()
+  readonly #http2 = new Map<Socket, Http2Connection>()
   /** In-flight node:http and HTTP/2 requests, counted until their response is fully sent. */
   readonly #inFlight: InFlightRequestCounts = { requests: 0, writes: 0 }
   #ending = false
@@ -103,7 +108,7 @@ export class HttpListeners {
 
   /** Opens a port. @throws HanseError LISTEN_IN_USE, LISTEN_FAILED, SOCKET_FAILED */
   async listen(address: ListenAddress): Promise<HttpListener> {
-    const { log, headersTimeoutMs, onConnection, onReadable } = this.#options
+    const { log, headersTimeoutMs, onConnection } = this.#options
     const isShared = this.#options.isShared === true && !address.socket
     const onRequest = (request: IncomingMessage, response: ServerResponse) => this.#receive(request, response)
     const { maxHeaderBytes, handshakeTimeoutMs: handshakeTimeout } = this.#options
@@ -122,13 +127,8 @@ export class HttpListeners {
     // Reject an unknown `Expect` header and close the connection. By default node:http would respond without emitting a
     // request, and the fast path would lose track of request boundaries.
     server.on('checkExpectation', (_, response) => void response.writeHead(417, { Connection: 'close' }).end())
-    server.on('connection', onConnection)
-    if (secure) this.#divertHttp2(secure)
-    server.on(secure ? 'secureConnection' : 'connection', (socket: Socket) => {
-      this.#open.add(socket)
-      socket.once('close', () => this.#open.delete(socket))
-      if (!isHttp2(socket)) onReadable(socket, this.#forwarded.get(socket))
-    })
+    this.#divert(server, secure ? 'secureConnection' : 'connection')
+    server.prependListener('connection', onConnection)
     await (address.socket
       ? listenOnUnixSocket(server, address.socket)
       : listenOn(server, {
@@ -159,22 +159,28 @@ export class HttpListeners {
   }
 
   /**
-   * Keeps HTTP/2 connections from node:http. Node's HTTP/2 server could serve both protocols, but it lacks parts of
-   * node:http that HTTP/1.1 relies on here, such as `closeAllConnections()`.
+   * Keeps new connections from node:http, for HTTP/2 and the fast path. Node's HTTP/2 server could serve both protocols,
+   * but it lacks parts of node:http that HTTP/1.1 relies on here, such as closing idle connections.
    */
-  #divertHttp2(server: TlsServer): void {
-    const http1 = server.listeners('secureConnection')
-    server.removeAllListeners('secureConnection').on('secureConnection', (socket) => {
-      if (isHttp2(socket)) {
-        this.#http2.set(socket, { server, connection: this.#options.serveHttp2(socket) })
-        socket.once('close', () => this.#http2.delete(socket))
-      } else for (const listener of http1) listener.call(server, socket)
+  #divert(server: Server, event: 'connection' | 'secureConnection'): void {
+    const nodeHttp = server.listeners(event)
+    server.removeAllListeners(event).on(event, (socket: Socket) => {
+      this.#open.set(socket, server)
+      socket.on('close', () => {
+        this.#open.delete(socket)
+        this.#http2.delete(socket)
+      })
+      const startNodeHttp = () => {
+        for (const listener of nodeHttp) listener.call(server, socket)
+      }
+      if (isHttp2(socket)) this.#http2.set(socket, this.#options.serveHttp2(socket))
+      else this.#options.onReadable(socket, startNodeHttp, this.#forwarded.get(socket))
     })
   }
 
   /** Returns the HTTP/2 connection on a socket, if it has one. */
   http2Of(socket: Socket): Http2Connection | undefined {
-    return this.#http2.get(socket)?.connection
+    return this.#http2.get(socket)
   }
 
   get shared(): readonly WorkerListenAddress[] {
@@ -237,7 +243,7 @@ export class HttpListeners {
 
   /** Returns whether any connection has unsent response data, from either the fast or the slow path. */
   #isSending(): boolean {
-    for (const { writableLength } of this.#open) if (writableLength > 0) return true
+    for (const { writableLength } of this.#open.keys()) if (writableLength > 0) return true
     return false
   }
 
@@ -255,13 +261,14 @@ export class HttpListeners {
     const closed = new Promise<void>((resolve) => NetServer.prototype.close.call(server, () => resolve())).then(() => {
       isClosed = true
     })
-    for (const each of this.#http2.values()) if (each.server === server) each.connection.drain()
+    const sockets = () => this.#open.keys().filter((socket) => this.#open.get(socket) === server)
+    for (const socket of sockets()) this.#http2.get(socket)?.drain()
     await waitWhile(() => due('requests') > 0 || this.#isSending())
     // This closes idle keep-alive connections.
     server.close()
+    for (const socket of sockets()) if (this.#options.bypassesNodeHttp(socket)) socket.destroy()
     await waitWhile(() => !isClosed || this.#forwarded.size > 0)
-    server.closeAllConnections()
-    for (const [socket, each] of this.#http2) if (each.server === server) socket.destroy()
+    for (const socket of sockets()) socket.destroy()
     await closed
   }
 }

@@ -18,6 +18,7 @@ import {
 import { cacheHeaders } from './cache-control.ts'
 import { GZIP_MIN_BYTES, gzipIncrementally, withGzipHeaders } from './gzip.ts'
 import { encodeJsonBytes, encodeJsonListIncrementally } from './json-bytes.ts'
+import { withOwnStrings } from './own-strings.ts'
 import type { RequestLatencyMetric } from './request-latency.ts'
 import { type ApiResponse, COMMON_RESPONSE_HEADERS, errorResponse, type HeaderList } from './response.ts'
 import { chainMaybePromise, type TimeSlicer } from './time-slicer.ts'
@@ -159,9 +160,8 @@ export interface ReadPlanOptions<A, R> extends ReadHeaderOptions {
 }
 
 export function createReadPlan<A, R>(options: ReadPlanOptions<A, R>): ReadPlan {
-  // Clone the arguments, because they are substrings of the URL. V8 keeps the whole URL in memory as long as any
-  // substring exists, and cached query results outlive their request.
-  return new Plan({ ...options, args: structuredClone(options.args) })
+  // The arguments are substrings of the request, and cached query results outlive their request.
+  return new Plan({ ...options, args: withOwnStrings(options.args) })
 }
 
 class Plan<A, R> implements ReadPlan {

@@ -73,7 +73,7 @@ export class RequestQueue {
         gathering.add(resume)
       } else read(chunk)
     })
-    socket.once('close', () => this.#close())
+    socket.on('close', () => this.#close())
   }
 
   get isPending(): boolean {

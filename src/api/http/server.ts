@@ -163,25 +163,28 @@ export class HttpServer {
       defaultToken: () => given.acl?.defaultToken() ?? '',
       accessorOf: (token) => given.acl?.accessorOf?.(token),
     })
+    const limits = { ...HTTP_LIMITS, ...options.limits }
+    this.limits = limits
+    const perClient = options.maxConnectionsPerClient ?? DEFAULT_MAX_CONNECTIONS_PER_CLIENT
+    this.#connections = new ConnectionLimiter({ ...given, perClient, limits })
     this.#fastPath = new HttpFastPath({
       ...options,
+      limiter: this.#connections,
       maxHeadBytes: Math.min(maxHeaderBytes, MAX_FAST_PATH_HEAD_BYTES),
       answer: (request, socket) => this.#serveCached(request, socket),
       handle: (exchange, cached) => this.#handleDirect(exchange, cached),
       write: (response, socket) => this.#writeDirect(response, socket),
     })
-    const limits = { ...HTTP_LIMITS, ...options.limits }
-    this.limits = limits
-    const perClient = options.maxConnectionsPerClient ?? DEFAULT_MAX_CONNECTIONS_PER_CLIENT
-    this.#connections = new ConnectionLimiter({ ...given, perClient, limits })
     this.#ports = new HttpListeners({
       ...options,
       isShared: isShared && hasFastPath,
       headersTimeoutMs: limits.headersTimeoutMs,
       onConnection: (socket) => this.#connections.onAccept(socket),
-      onReadable: (socket, onAnswered) => {
-        if (hasFastPath) this.#fastPath.attach(socket, onAnswered)
+      onReadable: (socket, startNodeHttp, onAnswered) => {
+        if (hasFastPath) this.#fastPath.attach(socket, startNodeHttp, onAnswered)
+        else startNodeHttp()
       },
+      bypassesNodeHttp: (socket) => this.#fastPath.servesAlone(socket),
       onRequest: (request, response) => this.#receive(request, response),
       serveHttp2: (socket) => new Http2Connection(socket, this.#http2),
       maxHeaderBytes,

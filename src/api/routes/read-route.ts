@@ -45,17 +45,22 @@ export interface ReadRouteOptions<A, R> extends ReadHeaderOptions {
 }
 
 export function createReadHandler<A, R>(context: RouteContext, options: ReadRouteOptions<A, R>): CachedReadHandler {
+  const { operation, metaOnError = false, showsConsistency = false, showsMeta = true } = options
   return {
     kind: 'read',
     plan: (request) => {
+      // Every blocking query is planned anew, and V8 is slow to add fields to a spread object.
       const target = {
-        ...parseReadOptions(request.query),
         Datacenter: request.datacenter || context.endpoints.datacenter,
         Token: request.token,
+        ...parseReadOptions(request.query),
       }
       return createReadPlan<A, R>({
-        ...options,
         context,
+        operation,
+        metaOnError,
+        showsConsistency,
+        showsMeta,
         args: options.args(request, target),
         pretty: request.pretty,
         format: typeof options.format === 'string' ? options.format : options.format(request),
