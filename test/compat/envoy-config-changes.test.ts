@@ -151,7 +151,7 @@ async function changesCloseNothing(t: TestContext, binary: string): Promise<void
     }
     await datacenter.client.expect('PUT', '/v1/agent/service/register', { body: gateway })
     await invite(datacenter, 'dc2')
-    await applied('hanse_mesh_issuer', db, api)
+    await applied('mesh_caller', db, api)
   }
 
   if (IS_LONG) {
