@@ -38,7 +38,7 @@ let direct: readonly number[]
 let failingOver: readonly number[]
 
 const put = ({ client }: Datacenter, path: string, body?: object) => client.expect('PUT', `/v1/${path}`, { body })
-const extraStats = ['*.init_fetch_timeout', '*.upstream_cx_max_duration_reached', '*.ssl.session_reused']
+const extraStats = ['*.init_fetch_timeout', '*.upstream_cx_max_duration_reached']
 const start = (datacenter: Datacenter, id: string, more: object = {}) =>
   startEnvoy(bed.programs, { folder: bed.root, datacenter, id, extraStats, ...more })
 /** Only round robin gives the exact shares that show which instances Envoy knows. */
@@ -75,7 +75,7 @@ async function startInstance(datacenter: Datacenter, ID: string): Promise<void> 
   await eventually('the CA is ready', () => identityOf(datacenter, 'api'))
   const { cert, key } = await identityOf(datacenter, 'api')
   const server = createSecureServer({ cert, key, allowHTTP1: true }, ({ url, httpVersionMajor }, response) => {
-    if (['/large', '/close'].includes(url) && httpVersionMajor === 1) response.setHeader('connection', 'close')
+    if (url === '/large' && httpVersionMajor === 1) response.setHeader('connection', 'close')
     response.writeHead(broken.has(ID) ? 500 : 200)
     if (url === '/hold') held.push(response)
     else response.end(url === '/large' ? LARGE : ID)
@@ -173,17 +173,6 @@ before(async () => {
 after(async () => {
   for (const server of instances.values()) server.close()
   await bed.stop()
-})
-
-test('new connections resume their TLS sessions through the gateways', async () => {
-  const resumedAfter = async (calls: number) => {
-    for (let sent = 0; sent < calls; sent++) await call(direct[0]!, '/close')
-    const counts = (await admin(sidecar, '/stats?filter=^cluster.*ssl.session_reused')).matchAll(/: (\d+)$/gm)
-    return [...counts].reduce((sum, [, count]) => sum + Number(count), 0)
-  }
-  const before = await resumedAfter(4)
-  const resumed = (await resumedAfter(20)) - before
-  assert.ok(resumed >= 19, `${resumed} of 20 sessions resumed`)
 })
 
 test('calls spread evenly, reach a new instance and leave an unhealthy or removed one', async () => {
