@@ -311,7 +311,7 @@ test('ten times the permissions, or the sources and their shared conditions, giv
   }
   for (const [name, entryOf] of Object.entries(entries)) {
     for (const isDefaultAllow of [false, true]) {
-      const [small, large] = [10, 100].map((count) =>
+      const [small, large] = [20, 200].map((count) =>
         rulesOf(httpRbacFilter(rulesetOf([IDP, entryOf(count)], 'http', isDefaultAllow).Public)),
       )
       assert.ok(sizeOf(large) < 20 * sizeOf(small), `${name}: ${sizeOf(small)} and ${sizeOf(large)}`)
