@@ -56,23 +56,13 @@ test('an instance SNI reaches its instance, or else a healthy instance of the sa
   })
   const registerGateway = (ID: string, Port: number, Meta: object = INSTANCE_ROUTING_META) =>
     put('agent/service/register', { Kind: 'mesh-gateway', ID, Name: 'mesh-gateway', Address, Port, Meta })
-  const carriesServers = { ...INSTANCE_ROUTING_META, 'consul-wan-federation': '1' }
-  await Promise.all([registerGateway('new', envoy, carriesServers), registerGateway('old', oldEnvoy)])
+  await Promise.all([registerGateway('new', envoy), registerGateway('old', oldEnvoy)])
   const flags = [`-http-addr=${Address}:${http}`, `-address=${Address}:${builtIn}`]
   bed.programs.start('gateway', [HANSE, 'connect', 'proxy', '-gateway=mesh', '-register', ...flags])
   const envoys = await Promise.all([
     startEnvoy(bed.programs, { folder: bed.root, datacenter, id: 'new', extraStats: ['*.membership_change'] }),
     startEnvoy(bed.programs, { folder: bed.root, datacenter, id: 'old', binary: OLD_ENVOY, startedByConsul: true }),
   ])
-  // The instance clusters come with the first other datacenter.
-  const secondary = await bed.make({ name: 'dc2', primaryGateways: [`${Address}:${envoy}`] })
-  secondary.startServer()
-  for (const { admin } of envoys) {
-    await eventually('the gateway has its instance clusters', async () => {
-      const clusters = String((await admin.expect('GET', '/clusters')).body)
-      return clusters.match(/^\S*i--\*\S*::health_flags::/gm)?.length === 2 * (instances.length + v1.length)
-    })
-  }
   const { TrustDomain } = await client.get({ path: '/v1/connect/ca/roots', kind: IndexedCARoots })
   const service = `api.default.dc1.internal.${TrustDomain}`
   const label = (Port: number) => `i--${instanceKey({ Address, Port })}`

@@ -119,16 +119,3 @@ test("a service's cluster with slow start does not depend on its instances, and 
   assert.ok(clusters[0]?.round_robin_lb_config)
   for (const each of clusters) assert.deepEqual(each, clusters[0])
 })
-
-test('a gateway has instance clusters only once there is another datacenter, and keeps its filter chain for services', () => {
-  const envoy = resolveEnvoyFeatures({ version: '1.40.0', tls: '' })
-  const Services = [{ SNI: 'web', InstanceSNI: 'i--*.web', Endpoints: [endpoint('10.0.1.1')] }]
-  const [alone, federated] = [[], proxyConfig.OtherDatacenters].map((OtherDatacenters) => {
-    const config = { ...proxyConfig, RoutesInstances: true, Services, OtherDatacenters }
-    const { clusters, listeners } = meshGatewayResources(config, envoy)
-    const names = clusters.map(({ name }) => name).filter((name) => name?.endsWith('web'))
-    return { names, chain: listeners[0]?.filter_chains?.at(-1) }
-  })
-  assert.deepEqual([alone?.names, federated?.names], [['web'], ['web', 'i--*.web']])
-  assert.deepEqual(alone?.chain, federated?.chain)
-})

@@ -73,8 +73,8 @@ export function meshGatewayResources(proxyConfig: MeshGatewayProxyConfig, envoy:
     Config,
     ConnectTimeoutMs,
     envoy,
-    // Only other datacenters send instance SNIs, and each cluster takes about 40 kB of Envoy's memory.
-    routesInstances: routesInstances === true && proxyConfig.OtherDatacenters.length > 0,
+    // Also without other datacenters: one may call before its federation state arrives here.
+    routesInstances: routesInstances === true,
   })
   const chains = [
     ...sniChains('gatewayToRemote', remote),
