@@ -37,6 +37,7 @@ test('each option begins with its Envoy version', () => {
   assert.deepEqual(added('1.39.9', '1.40.0'), [
     'filtersResolvedAddresses',
     'restrictsWasmVm',
+    'cachesSessionsBySni',
     'http2Limits',
     'watchedDirectory',
   ])

@@ -274,10 +274,9 @@ test('all checks reach the catalog even if they do not fit in one registration',
 
 test('a service that the catalog rejects does not block others', async (context) => {
   const at = await fixture(context)
-  const agent = await at.start()
-  const Notes = 'x'.repeat(1_100_000)
-  const bad = serviceOf({ Name: 'bad', Check: { TTL: '1h', Notes } })
-  await Promise.all([agent.registerService(bad, keep), agent.registerService(serviceOf({ Name: 'good' }), keep)])
+  const bad = { Name: 'bad', Check: { TTL: '1h', Notes: 'x'.repeat(1_100_000) } }
+  const agent = await at.start({ services: [bad, { Name: 'good' }] })
+  await assert.rejects(agent.registerService(serviceOf(bad), keep), { code: 'NOT_STORABLE' })
   await agent.registerService(serviceOf({ Name: 'later' }), keep)
   const found = held(at).services.map(({ ID }) => ID)
   assert.ok(found.includes('good') && found.includes('later'))
