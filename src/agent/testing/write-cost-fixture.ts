@@ -25,6 +25,7 @@ import { loadConfig } from '../config/load.ts'
 import type { ConfigKeySpec, ConfigKeyTable } from '../config/spec.ts'
 import { enforceCatalogLimits } from '../services/catalog-limits.ts'
 import { initialCheckRecord } from '../services/definitions.ts'
+import { DEFAULT_PORT_RANGES } from '../services/port-ranges.ts'
 import { LocalServices } from '../services/services.ts'
 
 export interface MeasuredSubject extends Subject {
@@ -116,7 +117,7 @@ export async function openRegistrations(): Promise<Subjects> {
   const stub = emptyAgent()
   let unsynced: unknown
   const registerService: typeof stub.local.registerService = async (definition, { authorize }) => {
-    const plans = new LocalServices().plan(definition, 'http', { scripts: true })
+    const plans = new LocalServices(DEFAULT_PORT_RANGES.sidecar).plan(definition, 'http', { scripts: true })
     const held = { node: NODE, services: () => [], checks: () => [] }
     authorize({ services: plans.map(({ entry }) => entry.service), checks: [], held })
     for (const { entry, checks } of plans) enforceCatalogLimits(entry.service, checks)
