@@ -5,7 +5,7 @@
  * user's filters. An override that cannot be parsed is dropped. The generated resource is then not used either, because
  * the override may have been more restrictive than the intentions.
  */
-import { errorMessageOf } from '#base'
+import { errorMessageOf, ObjectIdentityMemo } from '#base'
 import {
   ANY_SNI,
   buildInboundSniRules,
@@ -110,14 +110,21 @@ export function withCustomUpstreamListeners(
   return { ...resources, listeners: listeners.all }
 }
 
+const overridingByCluster = new ObjectIdentityMemo<ReadonlyMap<string, readonly ResolvedUpstream[]>>()
+
 /** Returns the explicit upstreams with an override for a cluster. An empty name stands for an upstream without clusters. */
 export const upstreamsOverriding = (
   explicit: readonly ResolvedUpstream[],
   cluster: string,
 ): readonly ResolvedUpstream[] =>
-  explicit.filter(
-    ({ Config, ClusterOfNode }) =>
-      isOverride(Config['envoy_cluster_json']) && (Object.values(ClusterOfNode)[0] ?? '') === cluster,
+  explicit.length === 0
+    ? explicit
+    : (overridingByCluster.get([explicit], () => groupOverriding(explicit)).get(cluster) ?? [])
+
+const groupOverriding = (explicit: readonly ResolvedUpstream[]) =>
+  Map.groupBy(
+    explicit.filter(({ Config }) => isOverride(Config['envoy_cluster_json'])),
+    ({ ClusterOfNode }) => Object.values(ClusterOfNode)[0] ?? '',
   )
 
 /** Replaces one cluster with its overrides. Without a cluster, it adds the overrides of upstreams that have none. */
