@@ -3,7 +3,9 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { decodeEntryValue } from '#mesh'
+import { decodeEntryValue, ENVOY_PROFILES, resolveEnvoyFeatures } from '#mesh'
+import { EnvoyMessageCodec } from './messages.ts'
+import { renderResources } from './pipeline.ts'
 import { EntryWorld } from './testing/entry-cost-fixture.ts'
 
 const times = <T>(length: number, item: (n: number) => T) => Array.from({ length }, (_, n) => item(n))
@@ -89,4 +91,42 @@ test('a port whose stored routes alone exceed the limit is closed', async () => 
   const { proxyConfig, resources } = await world.render('api-gateway')
   assert.match('Unsupported' in proxyConfig ? proxyConfig.Unsupported.join() : '', /port 80 is closed: .*64 MiB/)
   assert.deepEqual(resources.routes, [])
+})
+
+test('logs and extensions that are too large for all upstreams are left out, and a required one closes them', async () => {
+  await using world = await open()
+  const options = { messages: await EnvoyMessageCodec.load(), envoy: resolveEnvoyFeatures(ENVOY_PROFILES[0]!.build) }
+  const large = `-- marker${'a'.repeat(400_000)}`
+  async function rendered(upstreams: number, settings: object) {
+    await world.store({ 'proxy-defaults': { Name: 'global', Config: { protocol: 'http' }, ...settings } })
+    const { proxyConfig } = await world.render('caller')
+    assert.ok(proxyConfig.Kind === 'connect-proxy')
+    const first = proxyConfig.Upstreams[0]!
+    const Upstreams = times(upstreams, (n) => ({
+      ...first,
+      Listener: { ...first.Listener, Name: `upstream${n}`, Port: 10_000 + n },
+    }))
+    const problems: string[] = []
+    const onProblem = ({ reason }: { reason: string }) => void problems.push(reason)
+    const { listeners } = renderResources({ ...proxyConfig, Upstreams }, { ...options, onProblem })
+    const outbound = listeners.filter(({ name }) => name?.startsWith('upstream'))
+    const copies = outbound.filter((each) => JSON.stringify(each).includes('-- marker'))
+    return { listeners: outbound.length, copies: copies.length, problems }
+  }
+  const lua = (Required: boolean, count = 1) => ({
+    EnvoyExtensions: times(count, (n) => ({
+      Name: 'builtin/lua',
+      Required,
+      Arguments: { Listener: 'outbound', Script: large + n },
+    })),
+  })
+  const logs = { AccessLogs: { Enabled: true, TextFormat: large } }
+  const reason = 'the copies in all filter chains would take more than 64 MiB'
+  const problems = [`extension "builtin/lua": ${reason}`]
+  assert.deepEqual(await rendered(3, { ...logs, ...lua(true) }), { listeners: 3, copies: 3, problems: [] })
+  assert.deepEqual(await rendered(200, lua(false)), { listeners: 200, copies: 0, problems })
+  assert.deepEqual(await rendered(200, lua(true)), { listeners: 0, copies: 0, problems })
+  assert.deepEqual(await rendered(90, lua(true, 2)), { listeners: 0, copies: 0, problems })
+  const withoutLogs = { listeners: 200, copies: 0, problems: [`no access logs or tracing: ${reason}`] }
+  assert.deepEqual(await rendered(200, logs), withoutLogs)
 })

@@ -20,6 +20,7 @@ import {
   parseExtension,
   peerOfUpstream,
   type SidecarConfig,
+  sizeOf,
 } from '#mesh'
 import type { OverriddenResources } from '../resources/escape-hatches.ts'
 import { ingressRouteConfigNames } from '../resources/gateways/ingress-routes.ts'
@@ -31,7 +32,13 @@ import {
 } from '../resources/inbound/inbound-groups.ts'
 import { configuredPodListeners, podListenerClusterName } from '../resources/inbound/pod-listeners.ts'
 import type { BaseResourceKind, FilterChain, Listener, ProxyResources } from '../resources/kinds.ts'
-import { mapFilterChains } from '../resources/listener-settings.ts'
+import {
+  filterChainsOf,
+  isHttpChain,
+  MAX_COPIED_BYTES,
+  mapFilterChains,
+  TOO_MANY_COPIES,
+} from '../resources/listener-settings.ts'
 import { renderedTargets } from '../resources/outbound/last-resort.ts'
 import { allUpstreams, candidateRouteConfigNames } from '../resources/outbound/outbound.ts'
 import { instancesEdsName } from '../resources/outbound/remote-instances.ts'
@@ -150,9 +157,10 @@ function applyExtensions(proxy: ExtensionContext, resources: ProxyResources, con
   ]
   if (all.length === 0) return resources
   const classifier = new ResourceClassifier(proxy)
+  const copied = { bytes: 0 }
   return all.reduce(
     (current, { configured, upstream }) =>
-      applyExtension(configured, current, { proxy, classifier, context, upstream }),
+      applyExtension(configured, current, { proxy, classifier, context, upstream, copied }),
     resources,
   )
 }
@@ -164,10 +172,12 @@ interface Scope {
   readonly context: RenderContext
   /** The upstream that the extension is configured on; empty for the proxy's own extensions. */
   readonly upstream: string
+  /** The size of the earlier extensions' copies in the filter chains. */
+  readonly copied: { bytes: number }
 }
 
 function applyExtension(configured: ProxyExtension, resources: ProxyResources, scope: Scope): ProxyResources {
-  const { proxy, classifier, context, upstream } = scope
+  const { proxy, classifier, context, upstream, copied } = scope
   const direction = extensionListenerDirection(configured, upstream)
   const fail = (kind: BaseResourceKind, names: readonly string[], reason: string) =>
     context.onProblem({ kind, names, reason: `extension "${configured.Name}": ${reason}` })
@@ -189,6 +199,12 @@ function applyExtension(configured: ProxyExtension, resources: ProxyResources, s
   }
   const read = parseExtension(configured)
   if ('problems' in read) return withoutEffect(read.problems.join('; '))
+  // An upstream's extension changes only that upstream's filter chains.
+  const chains = upstream === '' ? resources.listeners.filter(isTargeted).flatMap(filterChainsOf) : []
+  const copies = configured.Name === 'builtin/lua' ? chains.filter(isHttpChain) : chains
+  const bytes = copies.length * sizeOf(configured.Arguments)
+  if (copied.bytes + bytes > MAX_COPIED_BYTES) return withoutEffect(TOO_MANY_COPIES)
+  copied.bytes += bytes
   let extension: Extension
   try {
     extension = extensionOf(read.extension, configured.Required, scope)
@@ -246,21 +262,17 @@ function guardsEveryChain({ Name, Required }: ProxyExtension, direction: Listene
 
 /** Closes the filter chains that have only filters of the earlier listeners. Returns the same object if there are none. */
 function withoutUnchangedChains(listener: Listener, earlier: readonly Listener[]): Listener {
-  const chainsOf = ({ filter_chains = [], default_filter_chain }: Listener) => [
-    ...filter_chains,
-    default_filter_chain ?? {},
-  ]
   const known = new Set(
     earlier
       .filter(({ name }) => name === listener.name)
-      .flatMap(chainsOf)
+      .flatMap(filterChainsOf)
       .flatMap(({ filters = [] }) => filters),
   )
   const isOpen = ({ filters = [] }: FilterChain) =>
     filters.length > 0 &&
     filters.at(-1)?.name !== CLOSE_CONNECTION_FILTER.name &&
     filters.every((each) => known.has(each))
-  if (!chainsOf(listener).some(isOpen)) return listener
+  if (!filterChainsOf(listener).some(isOpen)) return listener
   return mapFilterChains(listener, (chain) =>
     isOpen(chain) ? { ...chain, filters: [CLOSE_CONNECTION_FILTER] } : chain,
   )

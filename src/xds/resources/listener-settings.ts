@@ -2,12 +2,13 @@
  * Settings that apply to every listener of a proxy: access logs, tracing and the maximum header size.
  */
 import type { AccessLogs } from '#codec'
-import type { ProxyConfig } from '#mesh'
+import { MIB, type ProxyConfig, sizeOf } from '#mesh'
 import { type AnyMessage, type Message, typeUrlOf } from '../messages.ts'
 import { listenerAccessLogs, networkFilterAccessLogs, requestAccessLogs } from './access-logs.ts'
 import { FIELD_KB } from './hops.ts'
 import { isExposedPathListener } from './inbound/pod-listeners.ts'
 import type { Cluster, Filter, FilterChain, HttpFilter, Listener, ProxyResources } from './kinds.ts'
+import type { RenderContext } from './render-context.ts'
 import { memoized, type StageMemo } from './stage-memo.ts'
 
 /** Envoy's HTTP connection manager. */
@@ -18,6 +19,12 @@ const HTTP_MANAGER = typeUrlOf('envoy.extensions.filters.network.http_connection
 const TCP_PROXY = typeUrlOf('envoy.extensions.filters.network.tcp_proxy.v3.TcpProxy')
 /** The highest request header size limit that Envoy accepts. */
 const MAX_HEADERS_KB = 8_192
+/**
+ * Limits a proxy's logs and tracing, and its extensions, of which each filter chain has a copy. No write can check that,
+ * because the settings and the filter chains come from different entries and registrations.
+ */
+export const MAX_COPIED_BYTES = 64 * MIB
+export const TOO_MANY_COPIES = `the copies in all filter chains would take more than ${MAX_COPIED_BYTES / MIB} MiB`
 
 /** The access logs and tracing of all listeners of a proxy. */
 export interface ProxyTelemetry {
@@ -34,6 +41,9 @@ export interface ProxyTelemetry {
   /** Whether the bootstrap has the user's own tracer. */
   readonly hasBootstrapTracer?: true
 }
+
+export const filterChainsOf = ({ filter_chains = [], default_filter_chain: last }: Listener): readonly FilterChain[] =>
+  last ? [...filter_chains, last] : filter_chains
 
 /** Returns a copy of the listener with `change` applied to each filter chain, including the default chain. */
 export const mapFilterChains = (listener: Listener, change: (chain: FilterChain) => FilterChain): Listener => ({
@@ -84,8 +94,14 @@ type SettingsContext = { readonly telemetry: ProxyTelemetry; readonly memo?: Sta
 export function withListenerSettings(
   { Config }: Pick<ProxyConfig, 'Config'>,
   resources: ProxyResources,
-  context: SettingsContext,
+  given: SettingsContext & Pick<RenderContext, 'onProblem'>,
 ): ProxyResources {
+  const { accessLogs, tracing } = given.telemetry
+  const copies = resources.listeners.reduce((sum, each) => sum + filterChainsOf(each).length, 0)
+  const fits = copies * sizeOf([accessLogs.Enabled && accessLogs, tracing]) <= MAX_COPIED_BYTES
+  if (!fits) given.onProblem({ kind: 'listeners', names: [], reason: `no access logs or tracing: ${TOO_MANY_COPIES}` })
+  // Without the memo, whose filter chains have the settings.
+  const context = fits ? given : { telemetry: { accessLogs: { ...accessLogs, Enabled: false } } }
   const maxHeadersKb = Math.min(Math.trunc(Number(Config['max_request_headers_kb'])) || 0, MAX_HEADERS_KB)
   return { ...resources, listeners: resources.listeners.map((each) => withSettings(each, context, maxHeadersKb)) }
 }
