@@ -38,7 +38,7 @@ let direct: readonly number[]
 let failingOver: readonly number[]
 
 const put = ({ client }: Datacenter, path: string, body?: object) => client.expect('PUT', `/v1/${path}`, { body })
-const extraStats = ['*.init_fetch_timeout', '*.upstream_cx_max_duration_reached']
+const extraStats = ['*.init_fetch_timeout', '*.upstream_cx_max_duration_reached', '*.ssl.session_reused']
 const start = (datacenter: Datacenter, id: string, more: object = {}) =>
   startEnvoy(bed.programs, { folder: bed.root, datacenter, id, extraStats, ...more })
 /** Only round robin gives the exact shares that show which instances Envoy knows. */
@@ -75,7 +75,7 @@ async function startInstance(datacenter: Datacenter, ID: string): Promise<void> 
   await eventually('the CA is ready', () => identityOf(datacenter, 'api'))
   const { cert, key } = await identityOf(datacenter, 'api')
   const server = createSecureServer({ cert, key, allowHTTP1: true }, ({ url, httpVersionMajor }, response) => {
-    if (url === '/large' && httpVersionMajor === 1) response.setHeader('connection', 'close')
+    if (['/large', '/close'].includes(url) && httpVersionMajor === 1) response.setHeader('connection', 'close')
     response.writeHead(broken.has(ID) ? 500 : 200)
     if (url === '/hold') held.push(response)
     else response.end(url === '/large' ? LARGE : ID)
@@ -173,6 +173,19 @@ before(async () => {
 after(async () => {
   for (const server of instances.values()) server.close()
   await bed.stop()
+})
+
+test('new connections resume their TLS sessions through the gateways', async () => {
+  const resumedAfter = async (calls: number) => {
+    for (let sent = 0; sent < calls; sent++) await call(direct[0]!, '/close')
+    const counts = (await admin(sidecar, '/stats?filter=^cluster.*ssl.session_reused')).matchAll(/: (\d+)$/gm)
+    return [...counts].reduce((sum, [, count]) => sum + Number(count), 0)
+  }
+  // Unlike Envoy, a Node.js server issues tickets only in a full handshake, and then two. So every third call needs one.
+  await eventually('two of three sessions resume', async () => {
+    const before = await resumedAfter(0)
+    assert.ok((await resumedAfter(12)) - before >= 8)
+  })
 })
 
 test('calls spread evenly, reach a new instance and leave an unhealthy or removed one', async () => {
