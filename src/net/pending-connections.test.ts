@@ -33,7 +33,12 @@ test('an established connection stays open, even if a pending connection has the
     const first = await accepted()
     const second = await accepted()
     assert.equal(second.remotePort, first.remotePort)
-    assert.equal(pending.markEstablished(first), true)
+    const { remoteAddress, remotePort, localAddress } = first
+    const wrapper = { remoteAddress, remotePort, localAddress, localPort: first.localPort } as Socket
+    assert.equal(pending.markEstablished(wrapper), true)
+    assert.equal(pending.markEstablished(first), false)
+    const third = await accepted()
+    assert.deepEqual([pending.markEstablished(third), pending.markEstablished(third)], [true, false])
     clock.advance(1_000)
     assert.deepEqual(refused, [second])
   } finally {

@@ -27,7 +27,8 @@ interface PendingConnection extends PendingConnectionInfo {
    * be freed promptly. The PendingConnection itself may be garbage-collected only long after its removal from a Set.
    */
   socket: Socket | undefined
-  readonly key: string
+  /** Its key in `#byAddressPair`, once it is there. */
+  key: string | undefined
   readonly timer: Timer
   readonly onClose: () => void
 }
@@ -36,7 +37,9 @@ interface PendingConnection extends PendingConnectionInfo {
 export class PendingConnections {
   readonly #options: PendingConnectionsOptions
   readonly #slots: PendingConnectionLimiter<PendingConnection>
-  /** Keyed by local and remote address, which a TCP socket and its TLS socket share. */
+  /** The connections whose addresses no lookup has needed yet. Reading the local address takes a system call. */
+  readonly #bySocket = new Map<Socket, PendingConnection>()
+  /** The other connections, keyed by local and remote address, which a TCP socket and its TLS socket share. */
   readonly #byAddressPair = new Map<string, PendingConnection>()
 
   constructor(options: PendingConnectionsOptions) {
@@ -54,12 +57,12 @@ export class PendingConnections {
     const connection: PendingConnection = {
       socket,
       network: clientNetworkKey(socket.remoteAddress ?? ''),
-      key: addressPairOf(socket),
+      key: undefined,
       timer: clock.after(timeoutMs, () => this.#refuse(connection, 'no handshake in time')),
       sinceMs: clock.nowMs(),
       onClose: () => this.#forget(connection),
     }
-    this.#byAddressPair.set(connection.key, connection)
+    this.#bySocket.set(socket, connection)
     socket.on('close', connection.onClose)
     const evicted = this.#slots.take(connection)
     if (evicted !== undefined) this.#refuse(evicted, 'too many connections without a handshake')
@@ -72,9 +75,18 @@ export class PendingConnections {
    * @returns whether the connection was pending
    */
   markEstablished(socket: Socket): boolean {
-    const connection = this.#byAddressPair.get(addressPairOf(socket))
+    const connection = this.#bySocket.get(socket) ?? this.#findByAddresses(socket)
     if (connection !== undefined) this.#forget(connection)
     return connection !== undefined
+  }
+
+  #findByAddresses(socket: Socket): PendingConnection | undefined {
+    for (const [pending, connection] of this.#bySocket) {
+      this.#bySocket.delete(pending)
+      connection.key = addressPairOf(pending)
+      this.#byAddressPair.set(connection.key, connection)
+    }
+    return this.#byAddressPair.get(addressPairOf(socket))
   }
 
   #refuse(connection: PendingConnection, reason: PendingConnectionCloseReason): void {
@@ -86,11 +98,14 @@ export class PendingConnections {
   }
 
   #forget(connection: PendingConnection): void {
-    connection.socket?.off('close', connection.onClose)
+    const { socket, key } = connection
+    if (socket === undefined) return
+    socket.off('close', connection.onClose)
     connection.socket = undefined
     connection.timer.cancel()
     this.#slots.leave(connection)
-    if (this.#byAddressPair.get(connection.key) === connection) this.#byAddressPair.delete(connection.key)
+    if (key === undefined) this.#bySocket.delete(socket)
+    else if (this.#byAddressPair.get(key) === connection) this.#byAddressPair.delete(key)
   }
 }
 
