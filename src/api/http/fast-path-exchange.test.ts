@@ -513,3 +513,38 @@ test('a closing server does not truncate an earlier response that is still being
   assert.ok(received > large.body.length, `only ${received} bytes came`)
   await closed
 })
+
+test('equal blocking queries share a plan while the first of them waits, and only with the same token', async (context) => {
+  const planned: string[] = []
+  let arrived = Promise.withResolvers<ReadRequestClient>()
+  const plan = ({ token }: { token: string }) => {
+    planned.push(token)
+    const serve = (_gzip: boolean, caller: ReadRequestClient) => void arrived.resolve(caller)
+    return { heldBytes: 0, cachedResponse: () => undefined, share: () => undefined, serve }
+  }
+  let defaultToken = 'old'
+  const { port } = await serve(context, {
+    routes: [{ pattern: '/watch', methods: { GET: { kind: 'read', plan } } }],
+    acl: { defaultPolicy: () => 'deny', defaultToken: () => defaultToken, allowLargeBody: async () => {} },
+  })
+  const watch = async (headers = '') => {
+    arrived = Promise.withResolvers()
+    const client = await open(port)
+    context.after(() => client.socket.destroy())
+    client.socket.write(get('/watch?index=7', headers))
+    return { ...client, caller: await arrived.promise }
+  }
+  const [first, second] = [await watch(), await watch()]
+  await watch('X-Consul-Token: own\r\n')
+  assert.deepEqual(planned, ['old', 'own'])
+  first.caller.deliver(textResponse(200, 'first'))
+  second.caller.deliver(textResponse(200, 'second'))
+  assert.deepEqual([(await first.next()).body, (await second.next()).body], ['first', 'second'])
+  const leaving = await watch()
+  leaving.socket.destroy()
+  await once(leaving.caller.signal, 'abort')
+  await watch()
+  defaultToken = 'new'
+  await watch()
+  assert.deepEqual(planned, ['old', 'own', 'old', 'old', 'new'])
+})

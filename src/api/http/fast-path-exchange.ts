@@ -18,7 +18,7 @@ export interface FastPathExchangeOptions {
 }
 
 export class FastPathExchange extends HttpExchange {
-  readonly #request: FastPathRequest
+  readonly request: FastPathRequest
   readonly #socket: Socket
   readonly #options: FastPathExchangeOptions
   /** The state of the exchange. The value `last` means that the response was sent and the connection is closing. */
@@ -27,10 +27,12 @@ export class FastPathExchange extends HttpExchange {
   /** The request cache entry, if an identical request can be served the same way. */
   known: CachedRequest | undefined
   onResponded: (() => void) | undefined
+  /** Called when the request is no longer pending, for whatever reason. */
+  onEnded: (() => void) | undefined
 
   constructor(request: FastPathRequest, socket: Socket, options: FastPathExchangeOptions) {
     super(options.clock)
-    this.#request = request
+    this.request = request
     this.#socket = socket
     this.#options = options
   }
@@ -48,11 +50,11 @@ export class FastPathExchange extends HttpExchange {
   }
 
   get method(): string {
-    return this.#request.method
+    return this.request.method
   }
 
   get target(): string {
-    return this.#request.target
+    return this.request.target
   }
 
   get remoteAddress(): string {
@@ -60,18 +62,18 @@ export class FastPathExchange extends HttpExchange {
   }
 
   header(name: string): string | undefined {
-    return this.#request.headers.get(name)
+    return this.request.headers.get(name)
   }
 
   /** Returns the body. A fast-path body is always small enough to accept without an ACL check. */
   async body(limitBytes: number, tooLarge: (size: number) => HanseError): Promise<Buffer> {
-    const { body } = this.#request
+    const { body } = this.request
     if (body.length > limitBytes) throw tooLarge(body.length)
     return body
   }
 
   async *stream(): AsyncIterable<Uint8Array> {
-    yield this.#request.body
+    yield this.request.body
   }
 
   onGone(callback: () => void): void {
@@ -91,11 +93,13 @@ export class FastPathExchange extends HttpExchange {
   leave(): void {
     if (this.#state !== 'due') return
     this.#state = 'left'
+    this.onEnded?.()
     for (const callback of this.#onGone) callback()
   }
 
   protected write(response: ApiResponse): void {
     if (this.#state !== 'due') return
+    this.onEnded?.()
     // A client that has closed the connection gets no response, as with node:http.
     this.#state = this.#socket.writable && this.#options.write(response, this.#socket) ? 'answered' : 'last'
     if (this.#state === 'answered') this.onResponded?.()

@@ -45,6 +45,11 @@ export class HttpFastPath {
   readonly #options: HttpFastPathOptions
   readonly #requests: RequestCache<CachedRequest>
   readonly #repeats = new CacheAdmissionFilter()
+  /**
+   * Pending reads by their bytes. The request cache takes no blocking queries, but many watchers send the same one, and
+   * share its parsed request and its plan while the first of them waits.
+   */
+  readonly #pendingReads = new Map<string, FastPathExchange>()
   readonly #connections = new WeakMap<Socket, Connection>()
   readonly #writeBatcher = new WriteBatcher()
   /** The connection whose bytes node:http is currently parsing. */
@@ -99,7 +104,7 @@ export class HttpFastPath {
           served(cached)
           return
         }
-        const exchange = this.#handled(chunk, socket, cached)
+        const exchange = this.#handled(chunk, bytes, socket, cached)
         if (exchange !== undefined) {
           if (isNew) limiter.onRequest(socket)
           if (bytes !== '' && exchange.known !== undefined) this.#cache(bytes, exchange.known)
@@ -152,11 +157,22 @@ export class HttpFastPath {
     if (isAdmitted) this.#requests.store(bytes, request)
   }
 
-  #handled(chunk: Buffer, socket: Socket, cached: CachedRequest | undefined): FastPathExchange | undefined {
-    const request = parseFastPathRequest(chunk, this.#options.maxHeadBytes)
+  #handled(
+    chunk: Buffer,
+    bytes: string,
+    socket: Socket,
+    cached: CachedRequest | undefined,
+  ): FastPathExchange | undefined {
+    const same = this.#pendingReads.get(bytes)
+    const request = same?.request ?? parseFastPathRequest(chunk, this.#options.maxHeadBytes)
     if (request === undefined) return undefined
     const exchange = new FastPathExchange(request, socket, this.#options)
-    return this.#options.handle(exchange, cached) ? exchange : undefined
+    if (!this.#options.handle(exchange, cached ?? same?.known)) return undefined
+    if (same === undefined && bytes !== '' && exchange.isPending && exchange.known !== undefined) {
+      this.#pendingReads.set(bytes, exchange)
+      exchange.onEnded = () => this.#pendingReads.delete(bytes)
+    }
+    return exchange
   }
 
   /** Closes a fraction of the open connections after their next response. */

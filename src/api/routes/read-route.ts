@@ -49,7 +49,7 @@ export function createReadHandler<A, R>(context: RouteContext, options: ReadRout
   return {
     kind: 'read',
     plan: (request) => {
-      // Every blocking query is planned anew, and V8 is slow to add fields to a spread object.
+      // Blocking queries are planned often, and V8 is slow to add fields to a spread object.
       const target = {
         Datacenter: request.datacenter || context.endpoints.datacenter,
         Token: request.token,
