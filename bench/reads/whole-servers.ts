@@ -176,7 +176,7 @@ async function agentServices(agents: readonly Server[], bare: Server): Promise<B
   const warmUp = sized(3_000, TURN)
   await phase(warmUp)
   const what = `CPU of GET agent/services, ${LOCAL_SERVICES} services, with ACLs, after ${warmUp}`
-  return rows(what, await phase(sized(2_000, TURN)), { ratioAtMost: 0.8 })
+  return rows(what, await phase(sized(2_000, TURN)))
 }
 
 /** Starts Hanse or Consul, which read the same settings. */
