@@ -3,7 +3,7 @@
  * the defaults.
  */
 
-import { NS_PER_MS } from '#base'
+import { NS_PER_MS, ObjectIdentityMemo } from '#base'
 import type {
   CompiledDiscoveryChain,
   DiscoveryTarget,
@@ -148,9 +148,14 @@ export function hasDiscoveryChain({ DestinationType, DestinationName }: ReturnTy
   return DestinationType !== 'prepared_query' && DestinationName !== '*'
 }
 
-function centralConfig({ defaults }: UpstreamContext, service: string, peer: string): Config {
-  const found = (name: string, Peer: string) =>
-    defaults.UpstreamConfigs?.find(({ Upstream }) => Upstream.ServiceName.Name === name && Upstream.Peer === Peer)
+const centralByName = new ObjectIdentityMemo<
+  ReadonlyMap<string, NonNullable<ServiceConfigResponse['UpstreamConfigs']>>
+>()
+
+function centralConfig({ defaults: { UpstreamConfigs: all } }: UpstreamContext, service: string, peer: string): Config {
+  if (!all?.length) return {}
+  const byName = centralByName.get([all], () => Map.groupBy(all, ({ Upstream }) => Upstream.ServiceName.Name))
+  const found = (name: string, Peer: string) => byName.get(name)?.find(({ Upstream }) => Upstream.Peer === Peer)
   return (found(service, peer) ?? found('*', ''))?.Config ?? {}
 }
 
