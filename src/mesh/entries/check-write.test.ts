@@ -219,3 +219,38 @@ test('a change to proxy-defaults is checked against every chain', () => {
     message: /^service "s0" /,
   })
 })
+
+test("a gateway's limit counts the extensions of each listener, whichever entry is written last", () => {
+  const gateway = (length: number) => ({
+    ...{ Kind: 'api-gateway', Name: 'gw' },
+    Listeners: Array.from({ length }, (_, at) => ({ Name: `l${at}`, Port: 1_000 + at, Protocol: 'http' })),
+  })
+  const lua = (ProxyType: string) => ({
+    EnvoyExtensions: [
+      { Name: 'builtin/lua', Arguments: { ProxyType, Listener: 'inbound', Script: '-'.repeat(100_000) } },
+    ],
+  })
+  const [own, everyone] = [
+    { Kind: 'service-defaults', Name: 'gw' },
+    { Kind: 'proxy-defaults', Name: 'global' },
+  ]
+  const tooLarge = /api-gateway "gw" would take more than 32 MiB/
+  for (const defaults of [own, everyone]) {
+    assert.throws(refusal(written(gateway(500)), { ...defaults, ...lua('api-gateway') }), tooLarge)
+    written(gateway(500), { ...defaults, ...lua('connect-proxy') })
+  }
+  const entries = written(gateway(100), { ...own, ...lua('api-gateway') })
+  assert.throws(refusal(entries, gateway(500)), tooLarge)
+  assert.doesNotThrow(refusal(entries, { ...gateway(500), Meta: { 'hanse/gateway-api': 'Gateway/ns/gw' } }))
+})
+
+test("a gateway's limit counts the headers of each service of a wildcard", () => {
+  const ingress = (length: number) => ({
+    ...{ Kind: 'ingress-gateway', Name: 'gw' },
+    Listeners: Array.from({ length }, (_, at) => ({
+      ...{ Port: 1_000 + at, Protocol: 'http' },
+      Services: [{ Name: '*', RequestHeaders: { Set: { x: 'x'.repeat(10_000) } } }],
+    })),
+  })
+  assert.throws(refusal(written(ingress(5)), ingress(20)), /"gw" would take more than 32 MiB/)
+})

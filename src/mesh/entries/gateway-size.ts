@@ -3,7 +3,7 @@
  * listener, hostname, match and backend.
  */
 import { ObjectIdentityMemo } from '#base'
-import type { ApiGateway, CompiledDiscoveryChain, HttpRoute, IngressGateway } from '#codec'
+import type { AccessLogs, ApiGateway, CompiledDiscoveryChain, HttpRoute, IngressGateway } from '#codec'
 import { BRANCH_BYTES, type Branches, branchesOf, chainRouteBytes, MIB, ROUTE_BYTES, sizeOf } from '../chains/size.ts'
 import { acceptsRoute, intersectHostnames, listenersNamedBy } from './bind-api-gateways.ts'
 
@@ -23,12 +23,27 @@ type Listener = NonNullable<ApiGateway['Listeners']>[number]
 export type ChainOf = (service: string) => CompiledDiscoveryChain | undefined
 
 const sizes = new ObjectIdentityMemo<number>()
+const chainSizes = new ObjectIdentityMemo<number>()
 const memoizedSizeOf = (value: object | null | undefined) => (value ? sizes.get([value], () => sizeOf(value)) : 0)
 
 /** Returns the first node of a service's chain after its router. */
 export function firstChainNodeAfterRouter({ Chain }: { readonly Chain: CompiledDiscoveryChain }): string {
   const start = Chain.Nodes?.[Chain.StartNode]
   return start?.Type === 'router' ? (start.Routes?.at(-1)?.NextNode ?? '') : Chain.StartNode
+}
+
+/** Estimates what each listener of a gateway repeats. The listener and its filter have an access log each. */
+export const listenerSettingsBytes = (logs: AccessLogs | undefined, extensions: readonly object[]): number =>
+  (logs?.Enabled ? 2 * sizeOf(logs) : 0) + sizeOf(extensions)
+
+/** Estimates the header modifiers of an ingress host. Each service of a wildcard has a copy of them. */
+export const hostHeaderBytes = (host: Readonly<Record<'RequestHeaders' | 'ResponseHeaders', object | null>>): number =>
+  memoizedSizeOf(host.RequestHeaders) + memoizedSizeOf(host.ResponseHeaders)
+
+/** Estimates the virtual hosts that an http-route has on a listener. @param bytesPerHost - by default, without the rules */
+export function routeHostsBytes({ Hostnames }: HttpRoute, { Hostname }: Listener, bytesPerHost = HOST_BYTES): number {
+  const hosts = Hostnames?.filter((host) => intersectHostnames(Hostname, host) !== undefined)
+  return (hosts?.length || 1) * bytesPerHost + sizeOf(hosts)
 }
 
 /** Estimates the size of virtual hosts, and remembers what they share. */
@@ -46,7 +61,7 @@ export class GatewaySizeEstimator {
   serviceHost(service: string): number {
     return this.#services.getOrInsertComputed(service, () => {
       const chain = this.#chainOf(service)
-      return HOST_BYTES + (chain ? chainRouteBytes(chain) : ROUTE_BYTES)
+      return HOST_BYTES + (chain ? chainSizes.get([chain], () => chainRouteBytes(chain)) : ROUTE_BYTES)
     })
   }
 
@@ -58,14 +73,9 @@ export class GatewaySizeEstimator {
     )
   }
 
-  /** All virtual hosts of an API gateway's listener. */
-  apiListener(listener: Listener, routes: readonly HttpRoute[]): number {
-    let bytes = 0
-    for (const route of routes) {
-      const hosts = route.Hostnames?.filter((host) => intersectHostnames(listener.Hostname, host) !== undefined)
-      bytes += (hosts?.length || 1) * this.routeHost(route, listener) + sizeOf(hosts)
-    }
-    return bytes
+  /** An http-route in all of its virtual hosts of a listener. */
+  routeHosts(route: HttpRoute, listener: Listener): number {
+    return routeHostsBytes(route, listener, this.routeHost(route, listener))
   }
 
   #expand({ Rules }: HttpRoute): Branches {
@@ -96,32 +106,40 @@ export class GatewaySizeEstimator {
   }
 }
 
-/** Whether an ingress gateway is within the limit. */
-export function fitsIngressGateway({ Listeners, TLS }: IngressGateway, chainOf: ChainOf): boolean {
-  const estimator = new GatewaySizeEstimator(chainOf)
-  let left = MAX_GATEWAY_ROUTE_BYTES
+/** Whether the routes of an ingress gateway take at most `bytes`. */
+export function fitsIngressGateway(
+  { Listeners, TLS }: IngressGateway,
+  estimator: GatewaySizeEstimator,
+  bytes: number,
+): boolean {
+  let left = bytes
   for (const { Services } of Listeners ?? []) {
     left -= memoizedSizeOf(TLS)
-    for (const { Name } of Services ?? []) {
+    for (const service of Services ?? []) {
       if (left < 0) return false
-      left -= estimator.serviceHost(Name) * (Name === '*' ? SERVICES_PER_WILDCARD : 1)
+      const copies = service.Name === '*' ? SERVICES_PER_WILDCARD : 1
+      left -= copies * (estimator.serviceHost(service.Name) + hostHeaderBytes(service))
     }
   }
   return left >= 0
 }
 
-/** Whether an API gateway is within the limit. Stops at the limit, because binding the routes is itself a product. */
-export function fitsApiGateway(gateway: ApiGateway, routes: readonly HttpRoute[], chainOf: ChainOf): boolean {
-  const estimator = new GatewaySizeEstimator(chainOf)
+/** Whether the routes of an API gateway take at most `bytes`. Stops there, because binding the routes is itself a product. */
+export function fitsApiGateway(
+  gateway: ApiGateway,
+  routes: readonly HttpRoute[],
+  estimator: GatewaySizeEstimator,
+  bytes: number,
+): boolean {
   const listeners = gateway.Listeners ?? []
-  let left = MAX_GATEWAY_ROUTE_BYTES
+  let left = bytes
   for (const ofPort of Map.groupBy(listeners, ({ Port }) => Port).values())
     left -= ofPort.length ** 2 * COMPARISON_BYTES
   for (const route of routes) {
     for (const listener of listenersNamedBy(route, gateway)) {
       if (left < 0) return false
       left -= (route.Hostnames?.length ?? 0) * COMPARISON_BYTES
-      if (acceptsRoute(listener, route)) left -= estimator.apiListener(listener, [route])
+      if (acceptsRoute(listener, route)) left -= estimator.routeHosts(route, listener)
     }
   }
   return left >= 0

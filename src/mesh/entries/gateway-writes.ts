@@ -1,21 +1,29 @@
 /**
  * Rejects a write that takes an ingress or API gateway beyond its size limit. The write may be of the gateway, of one of its
- * routes, or of the routing of a service behind it.
+ * routes, of its defaults, or of the routing of a service behind it.
  */
 import { HanseError } from '#base'
 import type { ConfigEntry, ConfigEntryKind, HttpRoute } from '#codec'
 import { compileServiceChain } from '../chains/port-chains.ts'
 import { MIB } from '../chains/size.ts'
+import { appliesToProxyKind } from '../extensions/parse-extension.ts'
 import { listenersNamedBy } from './bind-api-gateways.ts'
 import { type ConfigEntryChange, type ConfigEntrySource, overlayConfigEntryChange } from './entry-source.ts'
-import { type ChainOf, fitsApiGateway, fitsIngressGateway, MAX_GATEWAY_ROUTE_BYTES } from './gateway-size.ts'
+import {
+  type ChainOf,
+  fitsApiGateway,
+  fitsIngressGateway,
+  GatewaySizeEstimator,
+  listenerSettingsBytes,
+  MAX_GATEWAY_ROUTE_BYTES,
+} from './gateway-size.ts'
 
 type Gateway = Extract<ConfigEntry, { Kind: 'ingress-gateway' | 'api-gateway' }>
 
 const ROUTING_KINDS: readonly ConfigEntryKind[] = ['service-router', 'service-splitter', 'service-resolver']
 
-/** The controller applies the limit to the routes that it generates, and reports that in their status. */
-const isWrittenByUser = ({ Meta }: HttpRoute): boolean => Meta?.['hanse/gateway-api'] === undefined
+/** The controller applies the limit to what it generates, and reports that in the routes' status. */
+const isWrittenByUser = ({ Meta }: ConfigEntry): boolean => Meta?.['hanse/gateway-api'] === undefined
 
 const chainsIn =
   (source: ConfigEntrySource, datacenter: string): ChainOf =>
@@ -29,16 +37,33 @@ const chainsIn =
     }
   }
 
-function fits(source: ConfigEntrySource, { Kind, Name }: Gateway, datacenter: string): boolean {
-  const gateway = source.get(Kind, Name)
-  if (gateway === undefined) return true
-  const chainOf = chainsIn(source, datacenter)
-  if (gateway.Kind === 'ingress-gateway') return fitsIngressGateway(gateway, chainOf)
-  return fitsApiGateway(gateway, source.all('http-route').filter(isWrittenByUser), chainOf)
+/** Returns a function that tells whether a gateway is within the limit. */
+function fitsIn(source: ConfigEntrySource, datacenter: string): (gateway: Gateway) => boolean {
+  const estimator = new GatewaySizeEstimator(chainsIn(source, datacenter))
+  let routes: readonly HttpRoute[] | undefined
+  return ({ Kind, Name }) => {
+    const gateway = source.get(Kind, Name)
+    if (gateway === undefined) return true
+    const everyone = source.get('proxy-defaults', 'global')
+    const extensions = (Kind === 'api-gateway' ? [everyone, source.get('service-defaults', Name)] : [])
+      .flatMap((defaults) => defaults?.EnvoyExtensions ?? [])
+      .filter((each) => appliesToProxyKind(each, Kind))
+    const settings = (gateway.Listeners?.length ?? 0) * listenerSettingsBytes(everyone?.AccessLogs, extensions)
+    const left = MAX_GATEWAY_ROUTE_BYTES - settings
+    if (gateway.Kind === 'ingress-gateway') return fitsIngressGateway(gateway, estimator, left)
+    routes ??= source.all('http-route').filter(isWrittenByUser)
+    return fitsApiGateway(gateway, routes, estimator, left)
+  }
 }
 
 function affectedGateways(source: ConfigEntrySource, entry: ConfigEntry, services: ReadonlySet<string>): Gateway[] {
-  if (entry.Kind === 'ingress-gateway' || entry.Kind === 'api-gateway') return [entry]
+  if (entry.Kind === 'ingress-gateway') return [entry]
+  if (entry.Kind === 'api-gateway') return isWrittenByUser(entry) ? [entry] : []
+  if (entry.Kind === 'proxy-defaults') return [...source.all('ingress-gateway'), ...source.all('api-gateway')]
+  if (entry.Kind === 'service-defaults') {
+    const gateway = source.get('api-gateway', entry.Name)
+    return gateway ? [gateway] : []
+  }
   const parentsOf = (routes: readonly HttpRoute[]) =>
     source
       .all('api-gateway')
@@ -68,9 +93,8 @@ export function findGatewaySizeProblem(
 ): string | undefined {
   if (change.entry === undefined) return undefined
   const after = overlayConfigEntryChange(before, change)
-  const gateway = affectedGateways(after, change.entry, services).find(
-    (each) => !fits(after, each, datacenter) && fits(before, each, datacenter),
-  )
+  const [fitsAfter, fitsBefore] = [fitsIn(after, datacenter), fitsIn(before, datacenter)]
+  const gateway = affectedGateways(after, change.entry, services).find((each) => !fitsAfter(each) && fitsBefore(each))
   return (
     gateway &&
     `${gateway.Kind} ${JSON.stringify(gateway.Name)} would take more than ${MAX_GATEWAY_ROUTE_BYTES / MIB} MiB of configuration once expanded for each listener, hostname, match and backend`

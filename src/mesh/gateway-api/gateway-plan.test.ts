@@ -4,6 +4,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ApiGateway, KubernetesGateway, KubernetesRoute, Node, NodeService, ServiceConfigResponse } from '#codec'
+import { decodeEntryValue } from '../entries/decode.ts'
 import { ConfigEntrySet } from '../entries/entry-source.ts'
 import { isConfiguredByKubernetesGateway, planKubernetesGateway } from './gateway-plan.ts'
 
@@ -48,6 +49,27 @@ test("a namespace whose routes exceed a gateway's limit loses its newest routes,
   const { served, unsupported } = planOf([...large, route('small', 'a', 20, hosts('small'))])
   assert.deepEqual([...new Set(served)], ['large/a', 'large/b', 'small/a'])
   assert.match(unsupported.join(), /1 are left out, starting with large\/c/)
+})
+
+test('a stored http-route entry that exceeds the limit is left out alone', () => {
+  const entry = (Name: string, count: number) =>
+    decodeEntryValue({
+      ...{ Kind: 'http-route', Name, Parents: [{ Name: 'edge' }] },
+      Hostnames: Array.from({ length: count }, (_, at) => `${Name}${at}.test`),
+      Rules: Array.from({ length: count }, () => ({ Services: [{ Name }] })),
+    })
+  const { listeners, unsupported } = planKubernetesGateway({
+    ...{ datacenter: 'dc1', trustDomain: 'test', proxy: NodeService.of(), defaults: ServiceConfigResponse.of() },
+    ...{ node: Node.of(), resolve: () => undefined, routes: [] },
+    entries: new ConfigEntrySet([entry('large', 400), entry('small', 1)]),
+    gateway: gatewayOf({ Name: 'http', Port: 80, Protocol: 'HTTP' }),
+  })
+  const routed = listeners.flatMap(({ Hosts }) => Hosts).filter(({ Routes }) => Routes?.length)
+  assert.deepEqual(
+    routed.map(({ Domains }) => Domains[0]),
+    ['small0.test'],
+  )
+  assert.match(unsupported.join(), /^http-route "large" is left out/)
 })
 
 test('large matches count several times against the limit of inherited matches', () => {

@@ -4,10 +4,12 @@
 import { foldCase, wildcardAddress } from '#base'
 import type { HttpRoute, KubernetesGateway, KubernetesListener, KubernetesRoute, Node } from '#codec'
 import type { ConfigEntrySource } from '../entries/entry-source.ts'
+import { GatewaySizeEstimator } from '../entries/gateway-size.ts'
 import type { BoundListener } from '../proxy-config/api-gateway.ts'
 import { buildVirtualHostUpstream } from '../proxy-config/api-gateway-chain.ts'
 import { backendUpstreamQuery, type IngressPlan } from '../proxy-config/build-ingress.ts'
 import type { IngressListenerConfig, IngressTls, IngressVirtualHost } from '../proxy-config/edge-gateway-types.ts'
+import { GATEWAY_TOO_LARGE, selectOversized } from '../proxy-config/gateway-budget.ts'
 import type { UpstreamContext, UpstreamQuery } from '../proxy-config/upstreams.ts'
 import { unsealListener } from './access.ts'
 import {
@@ -130,6 +132,16 @@ const attachedRouteOf = (record: KubernetesRoute, routes: AttachedRoute['routes'
   bytes: estimateRouteBytes(record),
 })
 
+/** Returns the `http-route` entries that do not fit. Like the routes beyond the limit, they are left out. */
+function findOversizedEntries(bindings: Iterable<BoundListener>): ReadonlySet<HttpRoute> {
+  const estimator = new GatewaySizeEstimator(() => undefined)
+  const sizes = new Map<HttpRoute, number>()
+  for (const { listener, http } of bindings) {
+    for (const route of http) sizes.set(route, (sizes.get(route) ?? 0) + estimator.routeHosts(route, listener))
+  }
+  return selectOversized([...sizes.keys()], (route) => sizes.get(route) ?? 0)
+}
+
 type Opened = Pick<IngressListenerConfig, 'TLS' | 'Hosts' | 'Servers'>
 
 const hostnameOf = ({ Hostname }: Pick<KubernetesListener, 'Hostname'>): string => Hostname.toLowerCase() || ANY_HOST
@@ -147,6 +159,7 @@ class Planner {
   /** The routes attached to each listener, oldest first, keyed by listener name. */
   readonly #records: ReadonlyMap<string, ReadonlySet<KubernetesRoute>>
   readonly #configEntryBindings: ReadonlyMap<string, BoundListener>
+  readonly #oversizedEntries: ReadonlySet<HttpRoute>
   readonly #certificates: ReadonlySet<string>
   readonly #compiled = new Map<KubernetesRoute, AttachedRoute>()
   readonly #compiledForPassthrough = new Map<KubernetesRoute, AttachedRoute>()
@@ -160,6 +173,9 @@ class Planner {
     this.#inputs = inputs
     this.#budget = budget
     this.#configEntryBindings = bindConfigEntryRoutes(entries, gateway, datacenter)
+    this.#oversizedEntries = findOversizedEntries(this.#configEntryBindings.values())
+    for (const { Name } of this.#oversizedEntries)
+      this.#unsupported.push(`http-route ${JSON.stringify(Name)} is left out: ${GATEWAY_TOO_LARGE}`)
     this.#certificates = new Set(gateway.Certificates?.map(({ Name }) => Name))
     const { kept, omitted } = selectRoutesWithinSizeLimit(gateway, routes)
     if (omitted.length > 0) {
@@ -300,7 +316,8 @@ class Planner {
 
   #attachedTo(listener: string): readonly AttachedRoute[] {
     const records = [...(this.#records.get(listener) ?? [])].filter(({ Kind }) => routeTraitsOf(Kind)?.layer === 'L7')
-    const entries = this.#configEntryBindings.get(listener)?.http ?? []
+    const entries =
+      this.#configEntryBindings.get(listener)?.http.filter((each) => !this.#oversizedEntries.has(each)) ?? []
     return [...records.map((record) => this.#compile(record)), ...entries.map((entry) => this.#entryRoute(entry))]
   }
 

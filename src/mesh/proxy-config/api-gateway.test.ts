@@ -125,3 +125,11 @@ test('listeners that share a port get the strictest of their TLS settings', () =
   assert.deepEqual(listeners[0]?.TLS.CipherSuites, ['y'])
   assert.deepEqual(planned(gateway(tls('a', '', 'x'), tls('b', '', 'y')), shop).listeners, [])
 })
+
+test('a port is closed if its stored listeners and routes have too many hosts to plan', () => {
+  const listeners = Array.from({ length: 100 }, (_, at) => listener({ Name: `l${at}` }))
+  const Hostnames = Array.from({ length: 4_000 }, (_, at) => `${at}.test`)
+  const plan = planned(gateway(...listeners), route('r', { Hostnames }))
+  assert.deepEqual(plan.listeners, [])
+  assert.match(plan.unsupported.join(), /port 8080 is closed: .*64 MiB/)
+})

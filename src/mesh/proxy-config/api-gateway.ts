@@ -11,7 +11,7 @@ import { wildcardAddress } from '#base'
 import type { ApiGateway, HttpRoute, Node, TcpRoute } from '#codec'
 import { bindApiGateway, hostnamePatternMatches, intersectHostnames } from '../entries/bind-api-gateways.ts'
 import type { ConfigEntrySource } from '../entries/entry-source.ts'
-import { GatewaySizeEstimator } from '../entries/gateway-size.ts'
+import { routeHostsBytes } from '../entries/gateway-size.ts'
 import { commonCipherSuites, findApiGatewayPortConflict } from '../entries/unenforceable.ts'
 import type { ListenerTokens } from '../gateway-api/access.ts'
 import { buildVirtualHostUpstream, type HttpRouteEntryRule } from './api-gateway-chain.ts'
@@ -74,8 +74,11 @@ export function planApiGateway(inputs: ApiGatewayInputs): IngressPlan {
   const queries = new Map<string, UpstreamQuery>()
   const addQuery = (service: string, id: string) => queries.set(id, backendUpstreamQuery(inputs, service, id))
   const routed = new Map<string, RoutedHost & { readonly listener: Listener }>()
-  const withoutChains = new GatewaySizeEstimator(() => undefined)
-  const oversized = selectOversized(listeners, ({ listener, http }) => withoutChains.apiListener(listener, http))
+  // A host with too many rules fails alone, later. Only the number of hosts can close a port.
+  const oversized = selectOversized(listeners, ({ listener, http }) =>
+    http.reduce((sum, route) => sum + routeHostsBytes(route, listener), 0),
+  )
+  const queried = new Set<HttpRoute>()
   const unsupported: string[] = []
   const opened = [...Map.groupBy(listeners, ({ listener }) => listener.Port)].flatMap(
     ([Port, together]): IngressListenerConfig[] => {
@@ -105,8 +108,10 @@ export function planApiGateway(inputs: ApiGatewayInputs): IngressPlan {
         ownedHosts(proxy.Service, each, hostsOfPort).map((host) => ({ ...host, listener: each.listener })),
       )
       for (const host of hosts) routed.set(host.id, host)
-      for (const { Services } of rulesOf([...new Set(hosts.flatMap(({ routes }) => routes))])) {
-        for (const { Name } of Services ?? []) addQuery(Name, Name)
+      for (const route of hosts.flatMap(({ routes }) => routes)) {
+        if (queried.has(route)) continue
+        queried.add(route)
+        for (const { Services } of route.Rules ?? []) for (const { Name } of Services ?? []) addQuery(Name, Name)
       }
       const Hosts = hosts.map(({ id, host, JWT }) => ({
         ...hostOf(id, virtualHostDomains([host], Port)),
@@ -124,9 +129,9 @@ export function planApiGateway(inputs: ApiGatewayInputs): IngressPlan {
       const host = routed.get(id)
       return host?.routes.reduce((sum, route) => sum + estimator.routeHost(route, host.listener), 0) ?? 0
     },
-    compose: (built, omitted) =>
+    compose: (built, served) =>
       [...routed].flatMap(([id, { routes }]) =>
-        omitted?.has(id) ? [] : buildVirtualHostUpstream(id, rulesOf(routes), built),
+        served?.has(id) === false ? [] : buildVirtualHostUpstream(id, rulesOf(routes), built),
       ),
     unsupported,
   }

@@ -4,7 +4,7 @@
 import { HttpRoute, type MeshConfigEntry, type MsgpackValue, type Node } from '#codec'
 import { readClientAddressSettings } from '../entries/client-address.ts'
 import { deepFreeze } from '../entries/deep-freeze.ts'
-import { GatewaySizeEstimator } from '../entries/gateway-size.ts'
+import { GatewaySizeEstimator, hostHeaderBytes } from '../entries/gateway-size.ts'
 import { gatewayRateLimits } from '../entries/rate-limits.ts'
 import { appliesToProxyKind } from '../extensions/parse-extension.ts'
 import { mergeOpaqueConfigs, msgpackToJsonObject } from '../opaque-config.ts'
@@ -40,8 +40,8 @@ export interface IngressPlan {
   readonly queries: readonly UpstreamQuery[]
   /** Estimates the size of an L7 host by the ID of its upstream. Absent if the plan has applied the size limit itself. */
   readonly hostBytes?: (upstream: string, estimator: GatewaySizeEstimator) => number
-  /** Derives additional upstreams, except the `omitted` IDs, from the upstreams that were built for `queries`. */
-  readonly compose?: (built: readonly ResolvedUpstream[], omitted?: ReadonlySet<string>) => readonly ResolvedUpstream[]
+  /** Derives additional upstreams from those that were built for `queries`. With `hostBytes`, only the `served` IDs. */
+  readonly compose?: (built: readonly ResolvedUpstream[], served?: ReadonlySet<string>) => readonly ResolvedUpstream[]
   readonly unsupported: readonly string[]
 }
 
@@ -67,11 +67,21 @@ function withinSizeLimit({ listeners, hostBytes, compose }: IngressPlan, built: 
   const chains = new Map(built.map(({ ID, Chain }) => [ID, Chain]))
   const estimator = new GatewaySizeEstimator((service) => chains.get(service))
   const hosts = hostBytes ? listeners.flatMap(({ Protocol, Hosts }) => (Protocol === 'tcp' ? [] : Hosts)) : []
-  const oversized = selectOversized(hosts, ({ Upstream }) => hostBytes?.(Upstream, estimator) ?? 0)
-  const upstreams = [...built, ...(compose?.(built, new Set([...oversized].map(({ Upstream }) => Upstream))) ?? [])]
+  const oversized = selectOversized(
+    hosts,
+    (host) => (hostBytes?.(host.Upstream, estimator) ?? 0) + hostHeaderBytes(host),
+  )
+  const served = new Set(hosts.filter((host) => !oversized.has(host)).map(({ Upstream }) => Upstream))
+  const upstreams = [...built, ...(compose?.(built, served) ?? [])]
   if (oversized.size === 0) return { listeners, upstreams, unsupported: [] }
   const withoutBackends = HttpRoute.fromJson({ Rules: [{}] }, '', { unknownKeys: 'refuse' }).Rules ?? []
-  const failing = (host: IngressVirtualHost) => ({ ...host, Upstream: OVERSIZED_UPSTREAM })
+  const failing = ({ Name, Domains }: IngressVirtualHost): IngressVirtualHost => ({
+    Name,
+    Domains,
+    Upstream: OVERSIZED_UPSTREAM,
+    RequestHeaders: null,
+    ResponseHeaders: null,
+  })
   const names = [...new Set([...oversized].map(({ Domains }) => JSON.stringify(Domains[0])))].slice(0, MAX_NAMED_HOSTS)
   return {
     listeners: listeners.map((listener) => ({
