@@ -164,12 +164,13 @@ test('each dimension of a config entry has a limit, at which every reader can de
   const depths = singles.filter(({ dimensions }) => dimensions[0]?.type === 'depth')
   return check(
     [...depths, ...sample(singles, rounds(2, 30)), ...sample(nested, rounds(1, 8))],
-    async (world, grow, [accepted = 1], { subject }) => {
-      const both = (size: number) => grow(size, size)
+    async (world, grow, [accepted = 1], { subject, dimensions }) => {
+      // The size of a pair is its product, so that no step of the search goes far beyond the limit.
+      const both = (size: number) => grow(...dimensions.map(() => Math.round(size ** (1 / dimensions.length))))
       const { size, problem } = await limitOf(
         { ...subject, problemOf: world.problemOf },
         both,
-        accepted,
+        accepted ** dimensions.length,
         MAX_BODY_BYTES,
       )
       if (problem === undefined) return `a size of ${size} is accepted`

@@ -85,12 +85,27 @@ test('a write behind a gateway cannot take it beyond the limit, and a stored one
   )
 })
 
-test('a port whose stored routes alone exceed the limit is closed', async () => {
+test('a stored route that alone exceeds the limit leaves its port open for the other hosts', async () => {
   await using world = await open()
-  await world.store({ 'http-route': httpRoute('large', 4_000, 2_000) })
-  const { proxyConfig, resources } = await world.render('api-gateway')
-  assert.match('Unsupported' in proxyConfig ? proxyConfig.Unsupported.join() : '', /port 80 is closed: .*64 MiB/)
-  assert.deepEqual(resources.routes, [])
+  await world.store({ 'service-splitter': splitter, 'http-route': httpRoute('large', 100, 2_000, 'web') })
+  await world.store({ 'http-route': httpRoute('small', 1, 1) })
+  const { resources } = await world.render('api-gateway')
+  const hosts = resources.routes.flatMap(({ virtual_hosts = [] }) => virtual_hosts)
+  const failing = hosts.filter(({ routes }) => routes?.[0]?.direct_response?.status === 500)
+  assert.equal(failing.length, 100)
+  assert.ok(hosts.some(({ domains, routes }) => domains?.includes('small0') && routes?.[0]?.route))
+})
+
+test("a stored ingress gateway's largest hosts respond with 500", async () => {
+  await using world = await open()
+  await world.store({ 'ingress-gateway': ingress(3), 'service-splitter': splitter, 'service-router': router(500) })
+  const { resources } = await world.render('ingress-gateway')
+  const hosts = resources.routes.flatMap(({ virtual_hosts = [] }) => virtual_hosts)
+  const failing = hosts.filter(({ routes }) => routes?.[0]?.direct_response?.status === 500)
+  assert.deepEqual(
+    failing.map(({ domains }) => domains?.[0]),
+    ['web.ingress.*'],
+  )
 })
 
 test('logs and extensions that are too large for all upstreams are left out, and a required one closes them', async () => {

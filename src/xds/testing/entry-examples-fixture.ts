@@ -15,6 +15,11 @@ const padded =
   (before: string, after: string): Computed =>
   ({ size = 0 }) =>
     before.padEnd(size - after.length, 'a') + after
+/** An encoded text that grows by white space. */
+const base64 =
+  (text: string): Computed =>
+  ({ size = 0 }) =>
+    btoa(text.padEnd(size, '\n'))
 /** Percentages that add up to 100. */
 const weight: Computed = ({ n, of }) => (Math.floor(10_000 / of) + (n === 0 ? 10_000 % of : 0)) / 100
 
@@ -189,8 +194,8 @@ export const ENTRY_EXAMPLES: Readonly<Record<ConfigEntryKind, readonly object[]>
     { ...remoteKeys({}), Locations: [{ QueryParam: { Name: 'q{n}' } }] },
     { ...remoteKeys({}), Locations: [{ Cookie: { Name: 'c{n}' } }] },
     { JSONWebKeySet: { Local: { Filename: '/keys' } } },
-    { JSONWebKeySet: { Local: { JWKS: () => btoa('{"keys":[{"kty":"oct","k":"c2VjcmV0"}]}') } } },
-    ...[{ InlineString: KEY_PAIR.certPem }, { InlineBytes: () => btoa(KEY_PAIR.certPem) }].map((TrustedCA) =>
+    { JSONWebKeySet: { Local: { JWKS: base64('{"keys":[{"kty":"oct","k":"c2VjcmV0"}]}') } } },
+    ...[{ InlineString: KEY_PAIR.certPem }, { InlineBytes: base64(KEY_PAIR.certPem) }].map((TrustedCA) =>
       remoteKeys({ JWKSCluster: { DiscoveryType: 'STRICT_DNS', TLSCertificates: { TrustedCA } } }),
     ),
   ),
