@@ -393,6 +393,7 @@ export { planIngressGateway } from './proxy-config/ingress-gateway.ts'
 export { ingressHostNames } from './proxy-config/ingress-host-names.ts'
 export {
   buildIntentionRules,
+  enforceableIntentions,
   MALFORMED_QUALIFIED_NAME_REGEX,
   MIGRATION_ALIAS_DESCRIPTION,
   namespaceRegex,

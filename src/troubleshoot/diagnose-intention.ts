@@ -7,6 +7,7 @@ import type { EffectiveEntry, Intention, IntentionBlock } from '#codec'
 import {
   authorizeRequest,
   buildIntentionRules,
+  enforceableIntentions,
   evaluateIntentions,
   isL7Protocol,
   POD_MANAGED_BY_META_VALUE,
@@ -60,6 +61,10 @@ export function diagnoseIntention(facts: CallFacts, end: TargetFacts): HopDiagno
       Command: `hanse intention create -replace -allow ${pair}`,
     })
   }
+  if (!isAllowed.value && enforceableIntentions(intentions.value) !== intentions.value)
+    return brokenHop('intention', `the intentions of ${name} are too large to enforce, so every caller is denied`, {
+      Hint: 'shrink them: see docs/reference/limits.md',
+    })
   const defaultAllow = facts.allowsWithoutIntention
   const { intention, allowed } = evaluateIntentions(intentions.value, { source, datacenter, defaultAllow })
   const shares = sidecars.some((each) => podFactsOf(each).sharesIntentions)

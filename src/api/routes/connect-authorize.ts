@@ -24,7 +24,7 @@ import {
   isDefaultIntentionAllow,
   requireServiceWrite,
 } from '#endpoints'
-import { blockOfIntention, evaluateIntentions, findServiceGuard, withBlockDenies } from '#mesh'
+import { blockOfIntention, enforceableIntentions, evaluateIntentions, findServiceGuard, withBlockDenies } from '#mesh'
 import { apiError } from '../errors.ts'
 import { decodeJsonBody, MAX_JSON_BODY_BYTES } from '../http/request.ts'
 import { jsonResponse } from '../http/response.ts'
@@ -76,7 +76,7 @@ export function connectAuthorizeRoutes(context: RouteContext): Route[] {
       Match: { Type: 'destination', Entries, WithSamenessGroups: false },
     })
     const { Matches, Blocks } = await endpoints.call(intention.match, args, reader)
-    return withBlockDenies(Blocks ?? [], Matches?.[0] ?? []).filter((one) => one !== null)
+    return withBlockDenies(Blocks ?? [], enforceableIntentions((Matches?.[0] ?? []).filter((one) => one !== null)))
   }
   return [{ pattern: '/v1/agent/connect/authorize', methods: { POST: authorize } }]
 }
@@ -93,5 +93,6 @@ function parseClientIdentity(uri: string): SpiffeId {
 function reasonOf(intention: Intention): string {
   const { SourceName, DestinationName, Action, Permissions } = intention
   if (blockOfIntention(intention)) return `Blocked: ${SourceName} => ${DestinationName}`
+  if (DestinationName === '') return 'The intentions are too large to enforce'
   return `Matched intention: ${SourceName} => ${DestinationName} (${Permissions?.length ? 'permissions' : Action})`
 }

@@ -1,9 +1,11 @@
 /**
- * Tests the intentions that apply because of what another datacenter publishes about its pods.
+ * Tests the intentions that apply because of what another datacenter publishes about its pods, or because of their size.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { FederatedKubernetesService, FederationState, ServiceIntentions, SourceIntention } from '#codec'
+import { evaluateIntentions } from '#mesh'
+import { readPeerIntentions } from '../peering/peer-access.ts'
 import { federation } from '../testing/datacenters-fixture.ts'
 import { callableDestinationPredicate } from './callable-destinations.ts'
 import { checkEnforcedIntention } from './enforced-intentions.ts'
@@ -39,4 +41,30 @@ test("another datacenter's canary is an upstream, and its renamed caller stays d
   assert.deepEqual([allows('metrics', 'dc2'), allows('metrics', 'dc1'), allows('other', 'dc2')], [false, true, true])
   await intend('api', { metrics: 'allow', worker: 'deny' })
   assert.equal(allows('metrics', 'dc2'), true)
+})
+
+test('a check denies like the sidecars if stored intentions are too large to enforce', async (context) => {
+  const datacenters = await federation(['dc1'])
+  context.after(() => datacenters.close())
+  const { state } = datacenters.of('dc1')
+  const allowedAmong = async (length: number, largePeer: string) => {
+    const allow = (fields: Partial<SourceIntention>) =>
+      SourceIntention.of({ Action: 'allow', Precedence: 9, ...fields })
+    const Sources = [
+      allow({ Name: 'web' }),
+      allow({ Name: 'web', Peer: 'east' }),
+      ...Array.from({ length }, (_, at) => allow({ Name: 'job', Datacenter: `dc${at}`, Peer: largePeer })),
+    ]
+    await state.write((tx) =>
+      tx.putConfigEntry(ServiceIntentions.of({ Kind: 'service-intentions', Name: 'api', Sources })),
+    )
+    const query = { source: 'web', datacenter: 'dc1', destination: 'api', defaultAllow: true }
+    return state.read((tx) => [
+      checkEnforcedIntention(tx, query).allowed,
+      evaluateIntentions(readPeerIntentions(tx, 'east', 'api'), query).allowed,
+    ]).value
+  }
+  assert.deepEqual(await allowedAmong(511, ''), [true, true])
+  assert.deepEqual(await allowedAmong(512, ''), [false, true])
+  assert.deepEqual(await allowedAmong(512, 'east'), [true, false])
 })

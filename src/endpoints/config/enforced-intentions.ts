@@ -13,6 +13,7 @@ import {
   buildIntentionRules,
   type checkIntention,
   clusterOfInstance,
+  enforceableIntentions,
   enforcedIntentions,
   evaluateIntentions,
   type IntentionDecision,
@@ -56,7 +57,9 @@ export function readEnforcedIntentions(
     const pod = { primary: primaryOf(proxy, others), services: [own, ...others.map(podService)], defaultAllow }
     const ports = applicationPortsOf(own).map((port) => enforcedIntentions(pod, own, port))
     const applying = blocksOfSidecar(blocks, [proxy, ...others])
-    return (ports.length > 0 ? ports : [own.intentions]).map((each) => withBlockDenies(applying, each))
+    return (ports.length > 0 ? ports : [own.intentions]).map((each) =>
+      withBlockDenies(applying, enforceableIntentions(each)),
+    )
   }
   // Replicas decide alike, so each combination of services and ports is evaluated once.
   const sidecars = new Map<string, readonly (readonly Intention[])[]>()
@@ -68,7 +71,7 @@ export function readEnforcedIntentions(
     if (!sidecars.has(key)) sidecars.set(key, portsOf(own, others))
   }
   if (sidecars.size > 0) return [...sidecars.values()]
-  const intentions = matchIntentions(entries, { by: 'destination', name: destination })
+  const intentions = enforceableIntentions(matchIntentions(entries, { by: 'destination', name: destination }))
   return [[withBlockDenies(blocksOfDestinations(blocks, [destination]), intentions)]]
 }
 

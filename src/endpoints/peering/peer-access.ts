@@ -8,6 +8,7 @@ import {
   blockDeniesOfPeer,
   blocksOfDestinations,
   type ExportRedirect,
+  enforceableIntentions,
   intentionsOfPeer,
   isPeeringTrusted,
   matchIntentions,
@@ -46,5 +47,7 @@ export const readPeerExports = (tx: ReadTx): readonly PeerExports[] =>
 /** Returns the blocks and intentions that decide a peer's calls to a service, without their `SourcePeer`. */
 export const readPeerIntentions = (tx: ReadTx, peer: string, destination: string): readonly Intention[] => [
   ...blockDeniesOfPeer(blocksOfDestinations(tx.intentionBlocks.all(), [destination]), peer),
-  ...intentionsOfPeer(matchIntentions(configEntrySourceForReads(tx), { by: 'destination', name: destination }), peer),
+  ...enforceableIntentions(
+    intentionsOfPeer(matchIntentions(configEntrySourceForReads(tx), { by: 'destination', name: destination }), peer),
+  ),
 ]

@@ -38,6 +38,12 @@ export const describeOversizedRules = (service: string, lists: readonly (readonl
     (limit) => `service "${service}": intentions with ${limit}, so its callers are denied`,
   )
 
+/** Returns the intentions themselves, or the deny that proxies get instead if they are too large to enforce. */
+export function enforceableIntentions(intentions: readonly Intention[]): readonly Intention[] {
+  const { size } = sharePermissions(intentions.filter(({ SourcePeer }) => SourcePeer === ''))
+  return findExceededLimits(size, ENFORCED_MULTIPLE).next().done ? intentions : [DENY_ALL]
+}
+
 function rulesOf(trustDomain: string, intentions: readonly Intention[]): readonly IntentionRule[] {
   const sorted = intentions.filter(({ SourcePeer }) => SourcePeer === '').sort(compareIntentionPrecedence)
   const { lists, size } = sharePermissions(sorted)

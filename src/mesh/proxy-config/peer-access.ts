@@ -10,7 +10,7 @@ import { intentionsOfPeer } from '../intentions/view.ts'
 import { sniForEndpointSelector } from '../names.ts'
 import { exportedServiceSni } from '../peering.ts'
 import { instancesToEndpoints, withTerminatingFallback } from './endpoints.ts'
-import { buildIntentionRules } from './intention-rules.ts'
+import { buildIntentionRules, describeOversizedRules } from './intention-rules.ts'
 import type { InboundPeer, InboundService, MeshGatewayServiceTarget, ResolvedEndpoint, SidecarConfig } from './types.ts'
 
 /** Where a resolver sends the calls to an exported name. `service` is empty if they would leave the datacenter. */
@@ -62,7 +62,13 @@ export function withInboundPeers(
     return Peers.length === 0 ? service : deepFreeze({ ...service, Peers })
   }
   const [first, ...others] = config.Services
-  return { ...config, Services: [withPeers(first), ...others.map(withPeers)] }
+  const Services: SidecarConfig['Services'] = [withPeers(first), ...others.map(withPeers)]
+  const oversized = Services.flatMap(({ Service, Peers = [] }) =>
+    Peers.flatMap(({ Name, Rules }) =>
+      describeOversizedRules(Service, [Rules]).map((text) => `peer "${Name}": ${text}`),
+    ),
+  )
+  return { ...config, Services, ...(oversized.length > 0 && { Unsupported: [...config.Unsupported, ...oversized] }) }
 }
 
 /** The xDS server renders a target again only if it is another object. */
