@@ -77,7 +77,8 @@ test('a limit ends each product in a registration, and an agent accepts only wha
   const cases: [Record<string, number>, RegExp][] = [
     [{ 'Proxy.AccessLogs.TextFormat': 20_000 }, /TextFormat must be 16384 characters or fewer/],
     [{ 'Proxy.Upstreams': 1_100, 'Proxy.AccessLogs.JSONFormat': 16_000 }, /at most 16 MiB, counted for each upstream/],
-    [{ 'Proxy.Expose.Paths': 500, 'Proxy.EnvoyExtensions': 1_000 }, /at most 16 MiB/],
+    [{ 'Proxy.Expose.Paths': 1_500, 'Proxy.EnvoyExtensions': 250 }, /at most 16 MiB/],
+    [{ 'Proxy.EnvoyExtensions': 257 }, /at most 256 extensions/],
     [{ 'Proxy.Config.envoy_gateway_bind_addresses': 129 }, /at most 128 addresses/],
     [{ TaggedAddresses: 129 }, /at most 128 addresses/],
     [{ 'Proxy.Config{}<depth>': 40 }, /nested 43 levels deep; the limit is 32/],

@@ -13,9 +13,8 @@ import {
 } from '#codec'
 import { MAX_CHAIN_BYTES, MIB, sizeOf, TARGET_BYTES } from '../chains/size.ts'
 import { firstNewProblem } from './envoy/new-problems.ts'
+import { MAX_EXTENSIONS } from './envoy/proxies.ts'
 
-/** Each extension passes over the resources that the earlier ones have enlarged. */
-const MAX_EXTENSIONS = 256
 /** Each target is a priority of an aggregate cluster, whose settings depend on all the others. */
 const MAX_FAILOVER_TARGETS = 256
 /** Below MSGPACK_REQUEST_LIMITS, which also cover the request around the entry. */

@@ -110,8 +110,15 @@ export function updateHttpFilters(
   return needsBody && limit === GATEWAY_BUFFERS.per_connection_buffer_limit_bytes ? withDefaultBuffer : changed
 }
 
-function mayWaitForBody({ name, typed_config: config }: HttpFilter): boolean {
-  if (name === 'envoy.filters.http.lua') return JSON.stringify(config).includes('body')
+/** Every later extension asks again, for each filter chain. */
+const mentionsBody = new WeakMap<HttpFilter, boolean>()
+
+function mayWaitForBody(filter: HttpFilter): boolean {
+  const { name, typed_config: config } = filter
+  if (name === 'envoy.filters.http.lua') {
+    if (!mentionsBody.has(filter)) mentionsBody.set(filter, JSON.stringify(config).includes('body'))
+    return mentionsBody.get(filter) === true
+  }
   if (name === 'envoy.filters.http.ext_authz') return config?.['with_request_body'] !== undefined
   return name === 'envoy.filters.http.wasm' || name === 'envoy.filters.http.aws_lambda'
 }

@@ -51,6 +51,8 @@ const MAX_LOG_FORMAT_CHARACTERS = 16_384
 const MAX_BIND_ADDRESSES = 128
 /** Limits the settings that every listener repeats, times the listeners that a registration asks for. */
 const MAX_REPEATED_MIB = 16
+/** Each extension passes over the resources that the earlier ones have enlarged. */
+export const MAX_EXTENSIONS = 256
 
 type Bounds = Readonly<Record<string, readonly [min: number, max: number]>>
 
@@ -294,6 +296,8 @@ export function* findRegistrationForEnvoyProblems(service: ProxyRegistration, da
   yield* proxyConfigProblems('Proxy.Config', proxy.Config)
   yield* findProxySpellingProblems(proxy)
   yield* accessLogProblems('Proxy.AccessLogs', proxy.AccessLogs)
+  if ((proxy.EnvoyExtensions?.length ?? 0) > MAX_EXTENSIONS)
+    yield `Proxy.EnvoyExtensions must have at most ${MAX_EXTENSIONS} extensions`
   if (service.Kind !== 'connect-proxy') {
     if (Object.keys(service.TaggedAddresses ?? {}).length > MAX_BIND_ADDRESSES)
       yield `TaggedAddresses of a gateway must have at most ${MAX_BIND_ADDRESSES} addresses`
