@@ -52,3 +52,22 @@ test('further namespaces and services add no regex', () => {
   assert.equal(regexes(300, 2), regexes(10, 2))
   assert.equal(regexes(0, 128), regexes(0, 10))
 })
+
+test('many denied callers are closed in every datacenter, and similar names are not', () => {
+  const denied = Array.from({ length: 256 }, (_, index) => [`web-${index}`, null] as const)
+  const rowOf = (lane: string) => new Map<string, string | null>([['*', lane], ...denied])
+  const { matcher_list } = callerMatcher(new Map(['dc1', '*'].map((name) => [name, rowOf(name)])))
+  const closed = CLOSE_CONNECTION_CHAIN.name!
+  for (const [path, lane] of [
+    ['dc1/svc/web-0', closed],
+    ['dc2/svc/WEB-255', closed],
+    ['dc1/svc/web-256', 'dc1'],
+    ['dc1/svc/my-web-0', 'dc1'],
+    ['xdc1/svc/api', '*'],
+    ['dc1/svc/web-0/dc/dc1/svc/api', closed],
+  ] as const) {
+    const id = `spiffe://mesh.consul/ns/default/dc/${path}`
+    const first = matcher_list!.matchers!.find(({ predicate }) => holds(predicate!, id))
+    assert.deepEqual(first?.on_match, selectFilterChainAction(lane), path)
+  }
+})

@@ -39,14 +39,19 @@ const callerIs = (value_match: Message<'xds.type.matcher.v3.StringMatcher'>) => 
   single_predicate: { input: CALLER, value_match },
 })
 
-const callerMatches = (datacenter: string, service: string) =>
-  callerIs({
-    safe_regex: { google_re2: {}, regex: `spiffe://${ANY_NAME}/ns/default/dc/${datacenter}/svc/(?:${service})` },
-  })
+const ID_START = `spiffe://${ANY_NAME}/ns/default`
+/**
+ * Enough once malformed IDs are closed. After an ambiguous start, RE2 builds no one-pass table, which takes several kB for
+ * each name in each replaced listener.
+ */
+const ANY_START = '(?s:.*)'
+
+const callerMatches = (start: string, datacenter: string, service: string) =>
+  callerIs({ safe_regex: { google_re2: {}, regex: `${start}/dc/${datacenter}/svc/(?:${service})` } })
 
 /** In an ID with more path segments, a substring could match at the wrong position. */
 const CLOSE_MALFORMED = {
-  predicate: { not_matcher: callerMatches(ANY_NAME, ANY_NAME) },
+  predicate: { not_matcher: callerMatches(ID_START, ANY_NAME, ANY_NAME) },
   on_match: selectFilterChainAction(CLOSED),
 }
 
@@ -81,7 +86,7 @@ function matchersOf(datacenter: string, row: ReadonlyMap<string, string | null>,
     const substring = isSingle && substringOf(`/ns/default/dc/${encoded}/svc/`, sources[0]!)
     return substring
       ? callerIs({ ...substring, ignore_case: true })
-      : callerMatches(place, sources.map(sourceRegex).join('|'))
+      : callerMatches(usesSubstrings ? ANY_START : ID_START, place, sources.map(sourceRegex).join('|'))
   }
   const cells = [...new Map([[OTHERS, null], ...row])].reverse()
   const alike = Map.groupBy(
