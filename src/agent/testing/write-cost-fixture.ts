@@ -10,16 +10,13 @@ import { join } from 'node:path'
 import { errorMessageOf, HanseError, seededRandom, systemClock } from '#base'
 import * as codec from '#codec'
 import { catalog, seedAcls } from '#endpoints'
-import { ENVOY_PROFILES, resolveEnvoyFeatures } from '#mesh'
 import { StoredRoots } from '#state'
 import { clientAgentOf, MemoryTransport } from '../../api/testing/client-agent-fixture.ts'
 import { emptyAgent, httpRequest, serveApi, twoDatacenters } from '../../api/testing/fixture.ts'
 import type { Computed, Subject } from '../../codec/testing/growth-fixture.ts'
 import { countScans } from '../../codec/testing/scan-count-fixture.ts'
 import { NODE, proxyWatcherFor, watchOptions } from '../../proxy-watch/testing/watcher-fixture.ts'
-import { EnvoyMessageCodec } from '../../xds/messages.ts'
-import { renderResources } from '../../xds/pipeline.ts'
-import { RESOURCE_KINDS, type ResourceKind } from '../../xds/resources/kinds.ts'
+import { encodedSizeOf, renderForNewestEnvoy } from '../../xds/testing/rendered-size-fixture.ts'
 import { CONFIG_KEYS } from '../config/keys.ts'
 import { loadConfig } from '../config/load.ts'
 import type { ConfigKeySpec, ConfigKeyTable } from '../config/spec.ts'
@@ -131,8 +128,6 @@ export async function openRegistrations(): Promise<Subjects> {
     agent: { ...stub, remoteScriptChecks: true, local: { ...stub.local, registerService } },
   })
   const { send, must } = httpOf(api.port)
-  const messages = await EnvoyMessageCodec.load()
-  const envoy = resolveEnvoyFeatures(ENVOY_PROFILES[0]!.build)
   await state.write((tx) => tx.putCaRoots(StoredRoots.of({ ClusterID: '00000000-0000-0000-0000-000000000000' })))
   await must('PUT', 'config', { Kind: 'proxy-defaults', Name: 'global', Config: { protocol: 'http' } })
 
@@ -143,10 +138,7 @@ export async function openRegistrations(): Promise<Subjects> {
       for (const { ID, Kind } of state.read((tx) => tx.services.ofNode(NODE)).value) {
         if (Kind !== 'connect-proxy' && Kind !== 'mesh-gateway') continue
         const { proxyConfig } = await proxies.get({ id: ID }, watchOptions())
-        const resources = renderResources(proxyConfig, { envoy, messages, onProblem: () => {} })
-        for (const [kind, { message }] of Object.entries(RESOURCE_KINDS))
-          for (const resource of resources[kind as ResourceKind] ?? [])
-            bytes += messages.bytes(message, resource).length
+        bytes += encodedSizeOf(renderForNewestEnvoy(proxyConfig))
       }
     } finally {
       proxies.close()

@@ -6,22 +6,19 @@ import * as codec from '#codec'
 import { catalog, configEntry } from '#endpoints'
 import {
   decodeEntryJson,
-  ENVOY_PROFILES,
   normalizeAndHashEntry,
   type ParsedExtension,
   type ProxyConfig,
   proxyConfigToJson,
-  resolveEnvoyFeatures,
 } from '#mesh'
 import { StoredRoots } from '#state'
 import type { Subject } from '../../codec/testing/growth-fixture.ts'
 import { countScans } from '../../codec/testing/scan-count-fixture.ts'
 import { type Federation, federation } from '../../endpoints/testing/datacenters-fixture.ts'
 import { proxyWatcherFor, watchOptions } from '../../proxy-watch/testing/watcher-fixture.ts'
-import { EnvoyMessageCodec } from '../messages.ts'
-import { renderResources } from '../pipeline.ts'
-import { type ProxyResources, RESOURCE_KINDS, type ResourceKind } from '../resources/kinds.ts'
+import type { ProxyResources } from '../resources/kinds.ts'
 import { ENTRY_EXAMPLES, EXTENSION_EXAMPLES } from './entry-examples-fixture.ts'
+import { encodedSizeOf, renderForNewestEnvoy } from './rendered-size-fixture.ts'
 import { agentRegistration } from './scenario-fixture.ts'
 
 type Kind = codec.ConfigEntryKind
@@ -158,9 +155,6 @@ export const COMBINED_SUBJECTS: readonly EntrySubject[] = [
   ofKinds('api-gateway', 'http-route'),
 ]
 
-const messages = await EnvoyMessageCodec.load()
-const envoy = resolveEnvoyFeatures(ENVOY_PROFILES[0]!.build)
-
 const entriesOf = (input: unknown) =>
   Object.entries(input as Input).map(([Kind, entry]) => decodeEntryJson(JSON.stringify({ Kind, ...entry })))
 const requestOf = (Entry: codec.ConfigEntry, Op = 'upsert') => ({
@@ -246,7 +240,7 @@ export class EntryWorld implements AsyncDisposable {
     const { proxies } = proxyWatcherFor(this.#dc1, systemClock, false)
     try {
       const { proxyConfig } = await proxies.get({ id }, watchOptions())
-      return { proxyConfig, resources: renderResources(proxyConfig, { envoy, messages, onProblem: () => {} }) }
+      return { proxyConfig, resources: renderForNewestEnvoy(proxyConfig) }
     } finally {
       proxies.close()
     }
@@ -287,9 +281,7 @@ export class EntryWorld implements AsyncDisposable {
       cost[`work for ${id}`] = await countScans(async () => {
         const { proxyConfig, resources } = await this.render(id)
         let bytes = 0
-        for (const [kind, { message }] of Object.entries(RESOURCE_KINDS))
-          for (const resource of resources[kind as ResourceKind] ?? [])
-            bytes += messages.bytes(message, resource).length
+        bytes += encodedSizeOf(resources)
         cost[`xDS of ${id}`] = bytes
         cost[`JSON of ${id}`] = JSON.stringify(proxyConfigToJson(proxyConfig)).length
       })
