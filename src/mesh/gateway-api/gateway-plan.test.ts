@@ -6,6 +6,7 @@ import { test } from 'node:test'
 import { ApiGateway, KubernetesGateway, KubernetesRoute, Node, NodeService, ServiceConfigResponse } from '#codec'
 import { decodeEntryValue } from '../entries/decode.ts'
 import { ConfigEntrySet } from '../entries/entry-source.ts'
+import { resolveUpstreamRoutes } from '../routes/table-routes.ts'
 import { isConfiguredByKubernetesGateway, planKubernetesGateway } from './gateway-plan.ts'
 
 const LENIENT = { unknownKeys: 'skip' } as const
@@ -51,25 +52,49 @@ test("a namespace whose routes exceed a gateway's limit loses its newest routes,
   assert.match(unsupported.join(), /1 are left out, starting with large\/c/)
 })
 
-test('a stored http-route entry that exceeds the limit is left out alone', () => {
-  const entry = (Name: string, count: number) =>
-    decodeEntryValue({
-      ...{ Kind: 'http-route', Name, Parents: [{ Name: 'edge' }] },
-      Hostnames: Array.from({ length: count }, (_, at) => `${Name}${at}.test`),
-      Rules: Array.from({ length: count }, () => ({ Services: [{ Name }] })),
-    })
-  const { listeners, unsupported } = planKubernetesGateway({
-    ...{ datacenter: 'dc1', trustDomain: 'test', proxy: NodeService.of(), defaults: ServiceConfigResponse.of() },
-    ...{ node: Node.of(), resolve: () => undefined, routes: [] },
-    entries: new ConfigEntrySet([entry('large', 400), entry('small', 1)]),
-    gateway: gatewayOf({ Name: 'http', Port: 80, Protocol: 'HTTP' }),
+const hostnames = (length: number) => Array.from({ length }, (_, at) => `${at}.test`)
+const entry = (Name: string, Hostnames: readonly string[], paths: readonly string[]) =>
+  decodeEntryValue({
+    ...{ Kind: 'http-route', Name, Hostnames, Parents: [{ Name: 'edge' }] },
+    Rules: paths.map((Value) => ({ Matches: [{ Path: { Match: 'prefix', Value } }], Services: [{ Name }] })),
   })
-  const routed = listeners.flatMap(({ Hosts }) => Hosts).filter(({ Routes }) => Routes?.length)
+const planOfEntries = (entries: readonly ReturnType<typeof entry>[], listeners = 1) =>
+  planKubernetesGateway({
+    ...{ datacenter: 'dc1', trustDomain: 'test', proxy: NodeService.of(), defaults: ServiceConfigResponse.of() },
+    ...{ node: Node.of(), resolve: () => undefined, routes: [], entries: new ConfigEntrySet(entries) },
+    gateway: gatewayOf(
+      ...Array.from({ length: listeners }, (_, at) => ({ Name: `l${at}`, Port: 80, Protocol: 'HTTP' })),
+    ),
+  })
+
+test('no other route gets the requests of a stored http-route entry that exceeds the limit', () => {
+  const guarded = Array.from({ length: 400 }, (_, at) => `/api/admin${at}`)
+  const { listeners, queries, compose, unsupported } = planOfEntries([
+    entry('open', ['0.test', 'other.test'], ['/api']),
+    entry('any', [], ['/']),
+    entry('large', hostnames(400), guarded),
+  ])
+  const upstreamsOf = (domain: string) =>
+    listeners[0]?.Hosts.find(({ Domains }) => Domains.includes(domain))?.Routes?.map((each) =>
+      'Upstream' in each ? each.Upstream : '',
+    )
+  const failing = '?http-route=0:large'
+  assert.deepEqual(upstreamsOf('0.test'), [failing])
+  assert.deepEqual(upstreamsOf('399.test'), [failing])
+  assert.deepEqual(upstreamsOf('other.test'), ['?http-route=0:open', '?http-route=0:any'])
+  const routes = resolveUpstreamRoutes(compose!([]).find(({ ID }) => ID === failing)!)
   assert.deepEqual(
-    routed.map(({ Domains }) => Domains[0]),
-    ['small0.test'],
+    routes.map(({ match, branches }) => [match.path, branches]),
+    [[{ type: 'prefix', value: '/' }, [{ fraction: 1, action: { status: 500 } }]]],
   )
-  assert.match(unsupported.join(), /^http-route "large" is left out/)
+  assert.deepEqual(queries.map(({ name }) => name).sort(), ['any', 'open'])
+  assert.match(unsupported.join(), /^the hosts of http-route "large" respond with 500/)
+})
+
+test('a port is closed if its stored http-route entries have too many hosts to plan', () => {
+  const { listeners, unsupported } = planOfEntries([entry('large', hostnames(4_000), ['/'])], 100)
+  assert.deepEqual(listeners, [])
+  assert.match(unsupported.join(), /port 80 is closed: .*64 MiB/)
 })
 
 test('large matches count several times against the limit of inherited matches', () => {

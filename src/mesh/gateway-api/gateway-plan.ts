@@ -5,7 +5,7 @@ import { foldCase, wildcardAddress } from '#base'
 import type { HttpRoute, KubernetesGateway, KubernetesListener, KubernetesRoute, Node } from '#codec'
 import type { ConfigEntrySource } from '../entries/entry-source.ts'
 import { GatewaySizeEstimator } from '../entries/gateway-size.ts'
-import type { BoundListener } from '../proxy-config/api-gateway.ts'
+import { type BoundListener, findOversizedListeners } from '../proxy-config/api-gateway.ts'
 import { buildVirtualHostUpstream } from '../proxy-config/api-gateway-chain.ts'
 import { backendUpstreamQuery, type IngressPlan } from '../proxy-config/build-ingress.ts'
 import type { IngressListenerConfig, IngressTls, IngressVirtualHost } from '../proxy-config/edge-gateway-types.ts'
@@ -16,6 +16,7 @@ import {
   bindConfigEntryRoutes,
   type ConfigEntryRoute,
   convertHttpRouteEntry,
+  failingHttpRouteEntry,
   isGeneratedByLocalController,
 } from './entry-routes.ts'
 import { estimateRouteBytes, MAX_GATEWAY_ROUTE_BYTES, selectRoutesWithinSizeLimit } from './route-budget.ts'
@@ -132,7 +133,7 @@ const attachedRouteOf = (record: KubernetesRoute, routes: AttachedRoute['routes'
   bytes: estimateRouteBytes(record),
 })
 
-/** Returns the `http-route` entries that do not fit. Like the routes beyond the limit, they are left out. */
+/** Returns the `http-route` entries that do not fit. */
 function findOversizedEntries(bindings: Iterable<BoundListener>): ReadonlySet<HttpRoute> {
   const estimator = new GatewaySizeEstimator(() => undefined)
   const sizes = new Map<HttpRoute, number>()
@@ -160,6 +161,7 @@ class Planner {
   readonly #records: ReadonlyMap<string, ReadonlySet<KubernetesRoute>>
   readonly #configEntryBindings: ReadonlyMap<string, BoundListener>
   readonly #oversizedEntries: ReadonlySet<HttpRoute>
+  readonly #oversizedListeners: ReadonlySet<string>
   readonly #certificates: ReadonlySet<string>
   readonly #compiled = new Map<KubernetesRoute, AttachedRoute>()
   readonly #compiledForPassthrough = new Map<KubernetesRoute, AttachedRoute>()
@@ -175,7 +177,9 @@ class Planner {
     this.#configEntryBindings = bindConfigEntryRoutes(entries, gateway, datacenter)
     this.#oversizedEntries = findOversizedEntries(this.#configEntryBindings.values())
     for (const { Name } of this.#oversizedEntries)
-      this.#unsupported.push(`http-route ${JSON.stringify(Name)} is left out: ${GATEWAY_TOO_LARGE}`)
+      this.#unsupported.push(`the hosts of http-route ${JSON.stringify(Name)} respond with 500: ${GATEWAY_TOO_LARGE}`)
+    const oversized = findOversizedListeners([...this.#configEntryBindings.values()])
+    this.#oversizedListeners = new Set([...oversized].map(({ listener }) => listener.Name))
     this.#certificates = new Set(gateway.Certificates?.map(({ Name }) => Name))
     const { kept, omitted } = selectRoutesWithinSizeLimit(gateway, routes)
     if (omitted.length > 0) {
@@ -265,6 +269,10 @@ class Planner {
 
   /** @param l4Hostnames - the hostnames of the TLS listeners on the port, whose requests are misdirected */
   #httpPort(together: readonly KubernetesListener[], l4Hostnames: readonly string[]): Opened | undefined {
+    if (together.some(({ Name }) => this.#oversizedListeners.has(Name))) {
+      this.#unsupported.push(`port ${together[0]!.Port} is closed: ${GATEWAY_TOO_LARGE}`)
+      return undefined
+    }
     const byHostname = Map.groupBy(together, hostnameOf)
     const foreign = new Set(l4Hostnames.filter((name) => !byHostname.has(name)))
     const names = new Set([...byHostname.keys(), ...foreign])
@@ -316,8 +324,7 @@ class Planner {
 
   #attachedTo(listener: string): readonly AttachedRoute[] {
     const records = [...(this.#records.get(listener) ?? [])].filter(({ Kind }) => routeTraitsOf(Kind)?.layer === 'L7')
-    const entries =
-      this.#configEntryBindings.get(listener)?.http.filter((each) => !this.#oversizedEntries.has(each)) ?? []
+    const entries = this.#configEntryBindings.get(listener)?.http ?? []
     return [...records.map((record) => this.#compile(record)), ...entries.map((entry) => this.#entryRoute(entry))]
   }
 
@@ -336,8 +343,9 @@ class Planner {
   #entryRoute(entry: HttpRoute): AttachedRoute {
     const known = this.#entryRoutes.get(entry.Name)
     if (known) return known
-    const route = convertHttpRouteEntry(entry)
-    for (const { Services } of entry.Rules ?? []) for (const { Name } of Services ?? []) this.#query(Name)
+    const fits = !this.#oversizedEntries.has(entry)
+    const route = fits ? convertHttpRouteEntry(entry) : failingHttpRouteEntry(entry)
+    if (fits) for (const { Services } of entry.Rules ?? []) for (const { Name } of Services ?? []) this.#query(Name)
     this.#entryRoutes.set(entry.Name, route)
     return route
   }

@@ -20,6 +20,8 @@ export interface AttachedRoute {
   readonly bytes?: number
   /** Unset for a config entry. */
   readonly namespace?: string
+  /** Whether it takes all requests of its virtual hosts, whatever other routes they have. */
+  readonly isExclusive?: boolean
 }
 
 /** Returns the patterns that match a hostname, most specific first: `a.b.c`, `*.b.c`, `*.c`, `*`. */
@@ -136,6 +138,8 @@ export function buildVirtualHosts(
  * naming the listener's hostname in another route does not hide it.
  */
 function routesInOrder(host: string, attached: readonly AttachedRoute[], allMayDeny: boolean): VirtualHostRoute[] {
+  const exclusive = attached.find(({ isExclusive }) => isExclusive)
+  if (exclusive) return [...exclusive.routes]
   const covering = coveringNames(host)
   const ranks = attached.map(({ hostnames }) =>
     Math.max(0, ...hostnames.filter((name) => covering.includes(name.toLowerCase())).map(specificity)),

@@ -61,6 +61,12 @@ export function resolveListenerBindings(source: ConfigEntrySource, entry: ApiGat
 const byAge = (a: HttpRoute | TcpRoute, b: HttpRoute | TcpRoute) =>
   Number(a.CreateIndex) - Number(b.CreateIndex) || (a.Name < b.Name ? -1 : 1)
 
+/** Returns the listeners with too many hosts, whose ports are closed. A host with too many rules fails alone. */
+export const findOversizedListeners = (listeners: readonly BoundListener[]): ReadonlySet<BoundListener> =>
+  selectOversized(listeners, ({ listener, http }) =>
+    http.reduce((sum, route) => sum + routeHostsBytes(route, listener), 0),
+  )
+
 /** Inputs for resolving an API gateway's listeners and upstream queries. */
 export interface ApiGatewayInputs extends UpstreamContext {
   readonly node: Node
@@ -74,10 +80,7 @@ export function planApiGateway(inputs: ApiGatewayInputs): IngressPlan {
   const queries = new Map<string, UpstreamQuery>()
   const addQuery = (service: string, id: string) => queries.set(id, backendUpstreamQuery(inputs, service, id))
   const routed = new Map<string, RoutedHost & { readonly listener: Listener }>()
-  // A host with too many rules fails alone, later. Only the number of hosts can close a port.
-  const oversized = selectOversized(listeners, ({ listener, http }) =>
-    http.reduce((sum, route) => sum + routeHostsBytes(route, listener), 0),
-  )
+  const oversized = findOversizedListeners(listeners)
   const queried = new Set<HttpRoute>()
   const unsupported: string[] = []
   const opened = [...Map.groupBy(listeners, ({ listener }) => listener.Port)].flatMap(
