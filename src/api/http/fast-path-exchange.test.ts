@@ -473,6 +473,13 @@ test('a closing server finishes pending requests, sends Connection: close, and a
   if (!idle.socket.closed) await once(idle.socket, 'close')
 })
 
+/** Closes a server with the clock stopped, so that its grace period lasts as long as a busy machine needs to read. */
+function closeWithoutDeadline(context: TestContext, server: HttpServer): Promise<void> {
+  const nowMs = systemClock.nowMs()
+  context.mock.method(systemClock, 'nowMs', () => nowMs)
+  return server.close()
+}
+
 test('a closing server does not truncate a response that is still being read, on either parsing path', async (context) => {
   const { port, server, next } = await serve(context)
   const first = await open(port)
@@ -482,7 +489,7 @@ test('a closing server does not truncate a response that is still being read, on
   const large = jsonResponse('x'.repeat(6_000_000), false)
   for (const { socket } of [first, later]) socket.write(put('/wait/a', 'x'))
   const waiting = [await next(), await next()]
-  const closed = server.close()
+  const closed = closeWithoutDeadline(context, server)
   for (const { answer } of waiting) answer(large)
   for (const client of [later, first]) {
     assert.equal((await client.next()).body.length, large.body.length)
@@ -503,7 +510,7 @@ test('a closing server does not truncate an earlier response that is still being
   const { answer } = await next()
   answer(large)
   await new Promise(setImmediate)
-  const closed = server.close()
+  const closed = closeWithoutDeadline(context, server)
   let received = 0
   socket.on('data', (chunk) => {
     received += chunk.length

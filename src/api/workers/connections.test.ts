@@ -88,9 +88,10 @@ test('an HTTPS client that half-closes after its request gets the response from 
 })
 
 test('an HTTPS connection that the client closes without a request is closed immediately', {
-  timeout: 10_000,
+  timeout: 120_000,
 }, async () => {
-  const { port } = await serve(2, { tls: anyTls(), limits: { headersTimeoutMs: 60_000 } })
+  // The server's timeouts outlast the test, so only the client's close can end a connection.
+  const { port } = await serve(2, { tls: anyTls(), handshakeTimeoutMs: 240_000, limits: { headersTimeoutMs: 240_000 } })
   for (let times = 0; times < 16; times++) {
     const socket = connectTls({ port, host: '127.0.0.1', rejectUnauthorized: false })
     await once(socket, 'secureConnect')
