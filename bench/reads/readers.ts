@@ -4,6 +4,7 @@
  *
  * Baseline: the main thread alone, with the same limit.
  */
+import assert from 'node:assert/strict'
 import { Child, median } from '../support/child.ts'
 import { load, open } from '../support/http-load.ts'
 import { type BenchResult, benchResult } from '../support/result.ts'
@@ -16,7 +17,7 @@ const DNS_SOCKETS = sized(256, 8)
 const RUN_MS = sized(1_000, 200)
 const ROUNDS = sized(3, 1)
 const SHARE = 0.1
-const ANSWERING = ['MainThread', 'reader']
+const ANSWERING = ['node-MainThread', 'reader']
 const PATH = '/v1/health/service/service-100'
 const NAME = 'service-100.service.consul'
 const TYPE_A = 1
@@ -39,7 +40,7 @@ async function rates(readers: number): Promise<{ readonly http: number; readonly
     const ports = await child.command({ kind: 'share', readers })
     if (ports.kind !== 'shared') throw new Error('the server did not open its ports')
     const connections = await open(ports.api, PATH, CONNECTIONS)
-    const free = shareOut(child.pid, ANSWERING, SHARE)
+    const { threads, free } = shareOut(child.pid, ANSWERING, SHARE)
     const http = await rateOf(() => load(connections, RUN_MS))
     for (const connection of connections) connection.close()
     const message = query(NAME, TYPE_A)
@@ -48,6 +49,7 @@ async function rates(readers: number): Promise<{ readonly http: number; readonly
       return (await Promise.all(answers)).reduce((sum, count) => sum + count, 0)
     })
     free()
+    assert.equal(threads, readers + 1, 'a thread has no limit')
     return { http, dns }
   } finally {
     await child.stop()

@@ -7,8 +7,8 @@ import { mkdirSync, readdirSync, readFileSync, rmdirSync, writeFileSync } from '
 const CONTROLLER = '/sys/fs/cgroup/cpu'
 const PERIOD_US = 20_000
 
-/** @returns a function that removes the limits */
-export function shareOut(pid: number, names: readonly string[], shareOfCore: number): () => void {
+/** @returns how many threads have one of the names, and a function that removes their limits */
+export function shareOut(pid: number, names: readonly string[], shareOfCore: number) {
   const nameOf = (id: string) => readFileSync(`/proc/${pid}/task/${id}/comm`, 'latin1').trim()
   const threads = readdirSync(`/proc/${pid}/task`).filter((id) => names.includes(nameOf(id)))
   const groups = threads.map((id) => {
@@ -19,10 +19,11 @@ export function shareOut(pid: number, names: readonly string[], shareOfCore: num
     writeFileSync(`${group}/tasks`, id)
     return { id, group }
   })
-  return () => {
+  const free = () => {
     for (const { id, group } of groups) {
       writeFileSync(`${CONTROLLER}/tasks`, id)
       rmdirSync(group)
     }
   }
+  return { threads: threads.length, free }
 }
