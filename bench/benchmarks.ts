@@ -26,7 +26,6 @@ export const BENCHMARKS: Readonly<Record<string, () => Promise<{ run(): Promise<
   'cluster-rollout': async () => ({ run: (await import('./fleet/cluster.ts')).runRollout }),
   'cluster-etcd': async () => ({ run: (await import('./fleet/cluster.ts')).runEtcd }),
   'cluster-handover': async () => ({ run: (await import('./fleet/cluster.ts')).runHandover }),
-  'cluster-status': async () => ({ run: (await import('./fleet/cluster.ts')).runStatus }),
   'cluster-large': async () => ({ run: (await import('./fleet/cluster.ts')).runLarge }),
   envoy: () => import('./sidecars/envoy.ts'),
   traffic: () => import('./traffic/traffic.ts'),
@@ -48,11 +47,10 @@ export const BENCHMARKS: Readonly<Record<string, () => Promise<{ run(): Promise<
   'catalog-sync': () => import('./kubernetes/catalog-sync.ts'),
   'k8s-commands': () => import('./kubernetes/k8s-commands.ts'),
   soak: () => import('./soak/soak.ts'),
-  'kube-1': async () => ({ run: (await import('./kubernetes/kube.ts')).runWithOneServer }),
-  'kube-3': async () => ({ run: (await import('./kubernetes/kube.ts')).runWithThreeServers }),
+  'kube-3': () => import('./kubernetes/kube.ts'),
   'kube-mesh': () => import('./kubernetes/kube-mesh.ts'),
   'kube-injection': () => import('./kubernetes/kube-injection.ts'),
 }
 
 /** The benchmarks that `npm run bench:kube` runs on real clusters. */
-export const ON_CLUSTERS = ['kube-1', 'kube-3', 'kube-mesh', 'kube-injection']
+export const ON_CLUSTERS = ['kube-3', 'kube-mesh', 'kube-injection']

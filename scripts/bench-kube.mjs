@@ -1,6 +1,6 @@
 /**
  * `npm run bench:kube`: runs the Kubernetes benchmarks with this checkout's image. `--contexts A,B` uses existing
- * clusters, and `npm run bench:kube -- kube-1` runs only the named benchmark.
+ * clusters, and `npm run bench:kube -- kube-3` runs only the named benchmark.
  */
 import { parseArgs } from 'node:util'
 import { buildRelease } from './build.mjs'
@@ -20,7 +20,7 @@ if (clusters.problem) {
 }
 // The benchmarks need the `hanse` command to clean up the clusters.
 await buildRelease()
-const names = positionals.length > 0 ? positionals : ['kube-1', 'kube-3', 'kube-mesh', 'kube-injection']
+const names = positionals.length > 0 ? positionals : ['kube-3', 'kube-mesh', 'kube-injection']
 const code = await runPinnedNode(['bench/run.ts', ...names])
 await clusters.end()
 process.exit(code)

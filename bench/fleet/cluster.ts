@@ -178,23 +178,6 @@ export async function runHandover(): Promise<readonly BenchResult[]> {
   return [...resultsOfLoss('stop', 'planned stop', NO_WORSE_AFTER_A_LOSS), ...resultsOfLoss('crash', 'crash')]
 }
 
-export async function runStatus(): Promise<readonly BenchResult[]> {
-  const run = await runFleet(TYPICAL, 'reports status')
-  const figure = (name: string) => run.figure('status', name)
-  return [
-    benchResult(`${run.label}: \`connect status\`; baseline: \`members\``, 's', figure('statusS'), figure('membersS'), {
-      valueAtMost: 1,
-    }),
-    benchResult(
-      `${run.label}: server CPU for the check of proxy states; baseline: all server CPU`,
-      '% of a core',
-      figure('checkPercent'),
-      figure('steadyPercent'),
-      { ratioAtMost: 0.02 },
-    ),
-  ]
-}
-
 export async function runLarge(): Promise<readonly BenchResult[]> {
   const size = fleetSize(10_000, 2_000, 10)
   const steps = `${SMALL_CHANGES} reports unready service`

@@ -1,5 +1,5 @@
 /**
- * Two datacenters on real Kubernetes clusters, with one server and with three: the time until they are ready and can
+ * Two datacenters on real Kubernetes clusters, with three servers each: the time until they are ready and can
  * read from each other, the effect of faults on clients, and the resource usage of an installation.
  *
  * Baseline: recorded figures of Consul, whose set-up bench/README.md describes. Requires clusters: run it with
@@ -17,6 +17,7 @@ import { componentOf, cpuBetween, FEDERATE_OUTPUT, federate, isReady, KubeDatace
 import { readsWhile } from './kube-reads.ts'
 
 const WAIT = { timeoutMs: 300_000, pollMs: 250 }
+const SERVERS = 3
 const ENTRIES = sized(7, 1)
 const IDLE_MS = sized(30_000, 1_000)
 const SETTLE_MS = sized(30_000, 0)
@@ -26,12 +27,6 @@ const NOTHING = { cpuSeconds: new Map<string, number>(), anonymousMib: 0 }
 
 type Both = readonly [KubeDatacenter, KubeDatacenter]
 
-/** Goals and Consul's measured times, for one server and for three. */
-const FIGURES = {
-  1: { readyS: 15, consulReadyS: 46.8, federatedS: 15, consulFederatedS: 76.6, consulDeletedS: 71.1 },
-  3: { readyS: 25, consulReadyS: 72.3, federatedS: 25, consulFederatedS: 69, consulDeletedS: 113 },
-}
-
 const secondsOf = async (work: () => Promise<unknown>): Promise<number> => {
   const startedMs = performance.now()
   await work()
@@ -39,13 +34,13 @@ const secondsOf = async (work: () => Promise<unknown>): Promise<number> => {
 }
 
 /** Waits until all pods are ready: servers, gateways and controllers. */
-const ready = (datacenter: KubeDatacenter, servers: number) =>
+const ready = (datacenter: KubeDatacenter) =>
   eventually(
     'all pods are ready',
     async () => {
       const found = await datacenter.pods()
       const count = (component: string) => found.filter((pod) => componentOf(pod) === component).length
-      const exist = count('server') === servers && count('mesh-gateway') > 0 && count('controller') > 0
+      const exist = count('server') === SERVERS && count('mesh-gateway') > 0 && count('controller') > 0
       if (!exist || !found.every(isReady)) throw new Error(`${found.filter(isReady).length} are ready`)
     },
     WAIT,
@@ -66,7 +61,7 @@ const federated = ([one, other]: Both) => {
 }
 
 /** Waits until both datacenters see all servers as alive, and no stale members. */
-const allAlive = (both: Both, servers: number) =>
+const allAlive = (both: Both) =>
   Promise.all(
     both.map((datacenter) =>
       eventually(
@@ -78,7 +73,7 @@ const allAlive = (both: Both, servers: number) =>
           const states = members.map(({ Status }) => Status).join()
           if (
             states !==
-            Array(2 * servers)
+            Array(2 * SERVERS)
               .fill(1)
               .join()
           )
@@ -130,7 +125,7 @@ async function secondsFromInstall({ folder }: Clusters, name: string, wait: () =
   return secondsOf(wait)
 }
 
-async function measure(clusters: Clusters, [dc1, dc2]: Both, servers: 1 | 3): Promise<readonly BenchResult[]> {
+async function measure(clusters: Clusters, [dc1, dc2]: Both): Promise<readonly BenchResult[]> {
   const results: BenchResult[] = []
   const tell = (question: string, unit: string, value: number, consul: number | undefined, atMost?: number) => {
     // A step that fails minutes later must not lose this figure.
@@ -138,36 +133,32 @@ async function measure(clusters: Clusters, [dc1, dc2]: Both, servers: 1 | 3): Pr
     const label = consul === undefined ? question : `${question}; baseline: Consul 1.21, recorded`
     results.push(benchResult(label, unit, value, consul, atMost === undefined ? undefined : { valueAtMost: atMost }))
   }
-  const figures = FIGURES[servers]
   const both: Both = [dc1, dc2]
 
   const [totalS, readyS, joinedS] = await Promise.all([
-    secondsOf(() => federate(clusters, servers)),
-    secondsFromInstall(clusters, 'dc1', () => ready(dc1, servers)),
+    secondsOf(() => federate(clusters, SERVERS)),
+    secondsFromInstall(clusters, 'dc1', () => ready(dc1)),
     secondsFromInstall(clusters, 'dc2', () => federated(both)),
   ])
-  tell('helm install → primary ready', 's', readyS, figures.consulReadyS, figures.readyS)
+  tell('helm install → primary ready', 's', readyS, 72.3, 25)
   const joined = 'helm install of the secondary → each reads the other'
-  tell(joined, 's', joinedS, figures.consulFederatedS, figures.federatedS)
+  tell(joined, 's', joinedS, 69, 25)
   tell('hanse k8s federate, without verify', 's', totalS, undefined)
-  await ready(dc2, servers)
+  await ready(dc2)
   tell("CPU time of the secondary's pods until then", 's', cpuBetween(NOTHING, await dc2.usage()), undefined)
-  await allAlive(both, servers)
+  await allAlive(both)
 
   tell('custom resource applied in the primary → SYNCED', 's', await syncedSeconds(dc1), 0.21, 0.3)
   // Consul's figure is not comparable, because it includes a write to the primary.
   tell('custom resource applied in the secondary → SYNCED', 's', await syncedSeconds(dc2), undefined, 0.3)
 
   await delay(SETTLE_MS)
-  const isOne = servers === 1
   const all = await idleUsage(dc1)
-  const ofServers = isOne ? undefined : await idleUsage(dc1, 'server')
-  tell('anonymous memory of all pods', 'MiB', all.mib, isOne ? 151 : 225, isOne ? 220 : undefined)
-  tell('idle CPU of all pods, of one core', '%', all.percent, isOne ? 1.75 : 4.9, isOne ? 1.5 : undefined)
-  if (ofServers) {
-    tell('anonymous memory of the idle servers and their etcd members', 'MiB', ofServers.mib, undefined, 200)
-    tell('CPU, of one core, of the idle servers and their etcd members', '%', ofServers.percent, undefined)
-  }
+  const ofServers = await idleUsage(dc1, 'server')
+  tell('anonymous memory of all pods', 'MiB', all.mib, 225)
+  tell('idle CPU of all pods, of one core', '%', all.percent, 4.9)
+  tell('anonymous memory of the idle servers and their etcd members', 'MiB', ofServers.mib, undefined, 200)
+  tell('CPU, of one core, of the idle servers and their etcd members', '%', ofServers.percent, undefined)
   const manifest = clusters.sh('helm get manifest consul --kube-context dc1 --namespace consul')
   tell('objects in the release, without hooks', 'objects', manifest.match(/^kind:/gm)?.length ?? 0, 63, 45)
 
@@ -180,18 +171,10 @@ async function measure(clusters: Clusters, [dc1, dc2]: Both, servers: 1 | 3): Pr
     }
     await eventually('the deleted pods are gone', areGone, WAIT)
     await federated(both)
-    await allAlive(both, servers)
+    await allAlive(both)
   })
-  tell(
-    'all servers of a datacenter deleted → cross-datacenter reads work, no stale members',
-    's',
-    deletedS,
-    figures.consulDeletedS,
-    20,
-  )
-  // The faults of gateways need no second run with three servers.
-  if (!isOne) return results
-  await ready(dc2, servers)
+  tell('all servers of a datacenter deleted → cross-datacenter reads work, no stale members', 's', deletedS, 113, 20)
+  await ready(dc2)
 
   const secret = dc1.installation.kubectl("get secret consul-bootstrap-acl-token --output jsonpath='{.data.token}'")
   const token = Buffer.from(clusters.sh(secret), 'base64').toString('utf8')
@@ -231,17 +214,14 @@ async function measure(clusters: Clusters, [dc1, dc2]: Both, servers: 1 | 3): Pr
   return results
 }
 
-export const runWithOneServer = (): Promise<readonly BenchResult[]> => run(1)
-export const runWithThreeServers = (): Promise<readonly BenchResult[]> => run(3)
-
-async function run(servers: 1 | 3): Promise<readonly BenchResult[]> {
+export async function run(): Promise<readonly BenchResult[]> {
   const clusters = new Clusters()
   const opened: KubeDatacenter[] = []
   try {
     for (const name of ['dc1', 'dc2']) opened.push(await KubeDatacenter.open(clusters, name))
     const [dc1, dc2] = opened
     if (dc1 === undefined || dc2 === undefined) throw new Error('two clusters are needed')
-    return await measure(clusters, [dc1, dc2], servers)
+    return await measure(clusters, [dc1, dc2])
   } finally {
     for (const datacenter of opened) datacenter.close()
     clusters.end()

@@ -6,5 +6,4 @@ import { smokeTest } from './smoke-test.ts'
 smokeTest('xds')
 smokeTest('cluster-etcd')
 smokeTest('cluster-handover')
-smokeTest('cluster-status')
 smokeTest('cluster-large')
