@@ -3,8 +3,9 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { getHeapStatistics } from 'node:v8'
 import { MINUTE_MS } from '#base'
-import { decode, encode, TrafficEdgeCounters } from '#codec'
+import { decode, encode, TrafficEdgeCounters, TrafficStats } from '#codec'
 import { MAX_SKETCH_BYTES } from './sketch.ts'
 import { computeTrafficStats, mergeEdgeCounters, sanitizeDatacenterCounters } from './statistics.ts'
 import { StoreFixture, sample } from './testing/store-fixture.ts'
@@ -30,6 +31,31 @@ test('the parts of several servers give the same figures as one server with all 
   assert.deepEqual([expected.Requests, expected.Errors, expected.OpenConnections], [248, 6, 6])
   assert.deepEqual(computeTrafficStats(mergeEdgeCounters(parts), MINUTE_MS), expected)
   assert.deepEqual(mergeEdgeCounters(parts.toReversed()), mergeEdgeCounters(parts))
+})
+
+function edgeWith(...codes: number[]): TrafficEdgeCounters[] {
+  const fixture = new StoreFixture()
+  const Statuses = codes.map((Code) => ({ Code, Count: Code }))
+  fixture.report('web', [sample('api', { Requests: 1_000, Statuses })])
+  return fixture.read().tallies
+}
+
+const jsonOf = (edge: TrafficEdgeCounters[]) =>
+  JSON.stringify(TrafficStats.toJson(computeTrafficStats(edge, MINUTE_MS)))
+
+test('the JSON of an edge has its statuses in sorted order', () => {
+  assert.match(jsonOf(edgeWith(503, 14, 200, 1)), /"Statuses":\{"200":200,"503":503,"CANCELLED":1,"UNAVAILABLE":14\}/)
+})
+
+test("an edge's statuses allocate less than an array with a slot for each status", () => {
+  const rounds = 1_000
+  const bytesFor = (edge: TrafficEdgeCounters[]) => {
+    const before = getHeapStatistics().total_allocated_bytes
+    for (let round = 0; round < rounds; round++) jsonOf(edge)
+    return (getHeapStatistics().total_allocated_bytes - before) / rounds
+  }
+  const added = bytesFor(edgeWith(200, 503)) - bytesFor(edgeWith())
+  assert.ok(added < 503 * 8, `${added} bytes`)
 })
 
 test('a denial counts once, and not as an error', () => {

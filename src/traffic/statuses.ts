@@ -91,10 +91,17 @@ export class StatusCounts {
     return Buffer.from(packer.bytes.subarray(0, packer.length))
   }
 
-  /** The `Statuses` of a `TrafficStats`. */
+  /**
+   * The `Statuses` of a `TrafficStats`, with sorted keys. Only JSON.parse() makes such an object sparse. For an assigned
+   * key 503, V8 allocates an array of 6 kB, which every later step scans.
+   */
   byName(): Record<string, number> | null {
     if (this.size === 0) return null
-    const codes = [...this.#codes.subarray(0, this.size)]
-    return Object.fromEntries(codes.map((code, at) => [GRPC_NAMES[code - 1] ?? code, this.#counts[at]!]))
+    const entries: string[] = []
+    for (let at = 0; at < this.size; at++) {
+      const code = this.#codes[at]!
+      entries.push(`"${GRPC_NAMES[code - 1] ?? code}":${this.#counts[at]}`)
+    }
+    return JSON.parse(`{${entries.sort().join()}}`)
   }
 }

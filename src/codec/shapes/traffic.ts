@@ -16,6 +16,7 @@ import {
   struct,
   uint,
   wireOmitEmpty,
+  withJsonCodec,
 } from '../schema/schema.ts'
 import { OutsideCaller } from './namespace-policy.ts'
 
@@ -118,6 +119,9 @@ export const TrafficReport = struct('TrafficReport', {
 })
 export type TrafficReport = ReturnType<typeof TrafficReport.of>
 
+/** It is not copied for JSON, because V8 would give each copy with a key like 503 an array of 6 kB. */
+const statusCounts = withJsonCodec(map(uint), { toJson: (value) => value, fromJson: map(uint).fromJson })
+
 /** Traffic statistics for a pair of services (an edge), for one service, or for one interval of a time series. */
 export const TrafficStats = struct('TrafficFigures', {
   ...counts,
@@ -136,7 +140,7 @@ export const TrafficStats = struct('TrafficFigures', {
    * The number of responses for each HTTP status ("503") and each gRPC failure ("UNAVAILABLE"). A gRPC failure also has
    * an HTTP status. Built-in sidecars count no statuses.
    */
-  Statuses: jsonOmitEmpty(map(uint)),
+  Statuses: jsonOmitEmpty(statusCounts),
 })
 export type TrafficStats = ReturnType<typeof TrafficStats.of>
 
