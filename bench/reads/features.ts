@@ -12,6 +12,7 @@ import { createServer, request } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { SECOND_MS } from '#base'
 import { TestBrowser } from '../../test/browser/browser.ts'
 import { Fleet, keyOf, serviceName } from '../../test/support/fleet/fleet.ts'
 import { HANSE } from '../../test/support/programs.ts'
@@ -29,6 +30,8 @@ const QUIET_MS = 200
 const MAX_LOAD_MS = 60_000
 /** A tab is opened before the measurement begins. */
 const BLANK_PAGE = '/blank'
+/** These rows may query the traffic, whose results a server shares until its clock's second ends. */
+const READS_TRAFFIC = /traffic|suggest|troubleshoot|topology/
 const PROFILES = process.env['HANSE_BENCH_PROFILES']
 
 /** A command, a request or a page. `=> 2` accepts that exit status too, which means that a proxy's reports are missing. */
@@ -195,6 +198,7 @@ async function measure(services: number): Promise<readonly Figures[]> {
   const all: Figures[] = []
   await meter.settle()
   for (const row of ROWS) {
+    if (!IS_SMOKE && READS_TRAFFIC.test(row)) await sleep(SECOND_MS - (Date.now() % SECOND_MS))
     await inspector?.startProfile()
     const [before, cpuUs] = [{ ...proxy.seen }, scheduledUsOf(meter.server.pid)]
     const act = row.startsWith('hanse ') ? command : row.startsWith('UI ') ? page : call
