@@ -115,10 +115,8 @@ const mentionsBody = new WeakMap<HttpFilter, boolean>()
 
 function mayWaitForBody(filter: HttpFilter): boolean {
   const { name, typed_config: config } = filter
-  if (name === 'envoy.filters.http.lua') {
-    if (!mentionsBody.has(filter)) mentionsBody.set(filter, JSON.stringify(config).includes('body'))
-    return mentionsBody.get(filter) === true
-  }
+  if (name === 'envoy.filters.http.lua')
+    return mentionsBody.getOrInsertComputed(filter, () => JSON.stringify(config).includes('body'))
   if (name === 'envoy.filters.http.ext_authz') return config?.['with_request_body'] !== undefined
   return name === 'envoy.filters.http.wasm' || name === 'envoy.filters.http.aws_lambda'
 }
